@@ -89,7 +89,7 @@ export function resolveEdgeTopology(config: Config, cluster: string, described: 
   const leaderPort = given['leader-port'] ?? FIRST_PORT;
   const isFree = frontends.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
   if (!isFree && given['leader-port'] !== undefined) {
-    throw new QuorateError('usage', `leader-port of ${cluster} conflicts with the port of a peer's frontend`);
+    throw new QuorateError('usage', `leader-port of ${cluster} conflicts with the port of a peer's HAProxy frontend`);
   }
   const { logins, credentials } = limits;
   const nodes = Object.entries(config.wallets).flatMap(([wallet, { nodes: all }]) =>

@@ -139,7 +139,7 @@ async function postOrThrow(session: PeerSession, path: string, body: object): Pr
   throw new QuorateError(
     'server-error',
     `the temporary server returned status ${reply.status} for ${path}: ${reply.errors.join('; ')}`,
-    { hint: 'Check the server version: it rejects a policy or namespace in the exports.' },
+    { hint: 'Check the server version: it rejects a policy or namespace in the policy exports.' },
   );
 }
 

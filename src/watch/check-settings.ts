@@ -15,10 +15,10 @@ const NEVER_LOGGED: readonly (readonly [path: RegExp, reason: string])[] = [
   [/^(?:https?:\/\/[^/]+)?\/?v1\//, 'paths in audit logs have no host and no v1/ prefix'],
   [/\?/, 'paths in audit logs have no query string'],
   [/\/\//, 'the path has an empty segment'],
-  [/\{\{/, 'templates are not expanded here; use +'],
-  [/\{[^/]*,[^/]*\}/, 'braces are not expanded; list each path'],
+  [/\{\{/, 'policy templates are not expanded here; use +'],
+  [/\{[^/]*,[^/]*\}/, 'braces in a path are not expanded; list each path'],
   [/\/data\/$/, 'paths match exactly; add * to match a prefix'],
-  [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not audit this path'],
+  [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not write requests for this path to the audit log'],
 ];
 
 function findPathProblem(path: string, operations: readonly string[] | undefined): string | undefined {
@@ -58,9 +58,9 @@ function findExceptionProblems(exception: WatchException, own: readonly string[]
     if (!known.includes(rule)) return [`names the unknown rule ${rule}. The rules are: ${known.join(', ')}`];
     const hasRequest = REQUEST_RULES.includes(rule) || own.includes(rule);
     return hasRequestField && !hasRequest
-      ? [`can never match ${rule}: its alerts have no path, operation or result`]
+      ? [`can never match an alert of the rule ${rule}, whose alerts have no path, operation or result`]
       : [];
   });
   const isEmpty = since !== undefined && Date.parse(since) >= Date.parse(until);
-  return [...ruleProblems, ...findPathProblems(path, operation), ...(isEmpty ? ['ends before it starts'] : [])];
+  return [...ruleProblems, ...findPathProblems(path, operation), ...(isEmpty ? ['has an until time that is not after its since time'] : [])];
 }

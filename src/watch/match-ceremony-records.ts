@@ -68,7 +68,7 @@ export async function loadCeremonyRecordMatcher(
   const ceremonies = new CeremonyRecordMatcher(folder);
   const unread = await ceremonies.refresh();
   if (unread !== undefined) {
-    warn(`cannot read ${unread}: that ceremony's requests will raise alerts as if it had no record`);
+    warn(`cannot read ${unread}: that ceremony's requests will raise alerts as if it had no ceremony record`);
   }
   return ceremonies;
 }

@@ -13,7 +13,7 @@ export const MISSING_LOG_ADVICE: WatchRuleAlertTemplate = {
 const GAP: WatchRuleAlertTemplate = {
   rule: 'audit-gap',
   severity: 'critical',
-  why: 'The requests in these lines were not evaluated. An attacker may have altered the log to hide them.',
+  why: 'The requests in the missing or unreadable lines were not evaluated. An attacker may have altered the log to hide them.',
   next: 'Find out who changed or removed the file. Other copies, on the log host or in a backup, may have the lines.',
   quiet: 3600,
 };

@@ -197,8 +197,8 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const { status, stdout } = await run(edge.config, [], { BAO_TOKEN: live().rootToken });
     const [, untested = ''] = stdout.replaceAll(/\s+/g, ' ').split('Not tested:');
     expect([status, stdout.split('\n').filter((line) => line.length > 80)]).toEqual([0, []]);
-    expect(untested).toContain('requests through the clients frontend');
-    expect(untested).toMatch(/No problem found in the edge of prod: \d+ passed, 0 failed, 10 untested\. $/);
+    expect(untested).toContain("requests through HAProxy's mTLS clients frontend");
+    expect(untested).toMatch(/No problem found in the edge proxy of prod: \d+ passed, 0 failed, 10 untested\. $/);
   });
 
   it("fails for a refused client certificate, unless it is only the login's", async () => {

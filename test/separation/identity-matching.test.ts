@@ -165,7 +165,7 @@ describe('one job by roles with other claims', () => {
     );
     expect([who, doubts]).toEqual([
       [],
-      ["the export of us does not record which JWT issuers the nodes' auth methods trust"],
+      ["the policy export of us does not record which JWT issuers the nodes' auth methods trust"],
     ]);
   });
 

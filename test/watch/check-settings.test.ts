@@ -46,9 +46,9 @@ describe('an exception', () => {
 
   it.each<[Partial<WatchException>, string]>([
     [{ rules: ['configurations'] }, 'unknown rule configurations'],
-    [{ rules: ['sealed'], path: ['sys/seal'] }, 'can never match sealed'],
+    [{ rules: ['sealed'], path: ['sys/seal'] }, 'can never match an alert of the rule sealed'],
     [{ path: ['v1/sys/mounts/*'] }, 'can never match v1/'],
-    [{ since: '2027-01-02' }, 'ends before it starts'],
+    [{ since: '2027-01-02' }, 'has an until time that is not after its since time'],
   ])('is reported with %j', (settings, problem) => {
     expect(check(settings)).toEqual([expect.stringContaining(problem)]);
   });

@@ -17,25 +17,25 @@ type NodeConfig = WalletConfig['nodes'][string];
 export const command = defineCommand({
   arguments: [
     { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
-    { name: 'COMMAND', optional: true, variadic: true, description: "the node's program, after --" },
+    { name: 'COMMAND', optional: true, variadic: true, description: "the MPC node's program, after --" },
   ],
   options: {
     ...nodeDeploymentOptions,
-    'node': { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
-    'image': { value: 'IMAGE', description: "container image with quorate and the node's program, by digest" },
-    'port': { value: 'N', description: 'port for node-to-node traffic' },
+    'node': { value: 'NAME', repeat: true, description: 'only this MPC node; can be repeated' },
+    'image': { value: 'IMAGE', description: "container image with quorate and the MPC node's program, by digest" },
+    'port': { value: 'N', description: 'port for traffic between MPC nodes' },
     'maintenance': {
-      description: 'generate idle pods, for enrolling the nodes and storing their first shares',
+      description: 'generate pods that do not start the MPC program, to enroll the nodes and store their first shares',
     },
     'server-network': {
       value: 'NODE=CIDR',
       repeat: true,
-      description: "network of a node's Vault server; not needed if quorate.yaml has its IP address",
+      description: "network of an MPC node's Vault server; not needed if quorate.yaml has its IP address",
     },
     'node-network': {
       value: 'NODE=CIDR',
       repeat: true,
-      description: 'source network of a node that runs in another Kubernetes cluster',
+      description: 'source network of an MPC node that runs in another Kubernetes cluster',
     },
     'dns-network': {
       value: 'CIDR',
@@ -49,7 +49,7 @@ export const command = defineCommand({
     {
       command:
         'quorate deploy kubernetes treasury --image registry.example/mpc@sha256:... --port 7000 -- mpc-node > nodes.yaml',
-      text: 'generate manifests for all nodes; review them before you apply them',
+      text: 'generate manifests for all MPC nodes; review them before you apply them',
     },
   ],
   async run(context, values, [name = '', ...program]) {
@@ -70,7 +70,7 @@ export const command = defineCommand({
     const networks = parseNodeNetworks('--server-network', values['server-network'] ?? []);
     const elsewhere = parseNodeNetworks('--node-network', values['node-network'] ?? []);
     if (![...elsewhere.keys()].every((node) => nodes.includes(node))) {
-      throw new QuorateError('usage', '--node-network names a node that is not in the wallet', {
+      throw new QuorateError('usage', '--node-network names an MPC node that is not in the wallet', {
         hint: `Nodes of this wallet: ${nodes.join(', ')}.`,
       });
     }

@@ -7,8 +7,8 @@ import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../.
 
 export const nodeDeploymentOptions = {
   ...walletOptions,
-  wait: { value: 'SECONDS', description: 'how long a node waits for its Vault server (default: 300)' },
-  tls: { description: 'issue and renew a TLS certificate for each node, for node-to-node traffic' },
+  wait: { value: 'SECONDS', description: 'how long an MPC node waits for its Vault server (default: 300)' },
+  tls: { description: 'issue and renew a TLS certificate for each MPC node, for node-to-node traffic' },
 } as const;
 
 interface Deployments {
@@ -27,7 +27,7 @@ export async function loadNodeDeployments(
   program: readonly string[] | undefined,
   values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
 ): Promise<Deployments> {
-  if (program?.length === 0) throw new QuorateError('usage', "missing command: specify the node's program after --");
+  if (program?.length === 0) throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
   const known = await loadConfiguredWallet(context, name, values);
   const wait = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
   const clusters = (await context.config())?.clusters ?? {};

@@ -21,7 +21,7 @@ export const command = defineCommand({
   ],
   options: {
     ...nodeDeploymentOptions,
-    'node': { value: 'NAME', description: 'node to generate the unit for' },
+    'node': { value: 'NAME', description: 'MPC node to generate the unit for' },
     'watch': { value: 'USER', description: 'generate a unit for quorate watch, run as a user who can read the logs' },
     'quorate': { value: 'PATH', description: 'path of quorate on the target host (default: /usr/bin/quorate)' },
     'unit': {
@@ -75,7 +75,7 @@ export const command = defineCommand({
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
-      throw new QuorateError('usage', 'no node specified: use --node NAME', {
+      throw new QuorateError('usage', 'no MPC node specified: use --node NAME', {
         hint: `Nodes of this wallet: ${names}.`,
       });
     }
@@ -93,14 +93,14 @@ export const command = defineCommand({
     const described = known.config.nodes[deployment.node];
     const login = resolveNodeAuth(name, deployment.node, described ?? {});
     if (login !== undefined && login.method !== 'approle') {
-      throw new QuorateError('usage', `cannot generate a unit for a node that uses the ${login.method} auth method`, {
+      throw new QuorateError('usage', `cannot generate a unit for an MPC node that uses the ${login.method} auth method`, {
         hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
       });
     }
     const role = described?.role?.method === 'approle' ? described.role : undefined;
     if (role?.['secret-id-uses'] !== 0 || parseDuration(role['secret-id-ttl']) !== 0) {
       context.output.warn(
-        'the node cannot restart after its secret id expires (exit 4): set ' +
+        'the MPC node cannot restart after its secret id expires (exit 4): set ' +
           'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
       );
     }

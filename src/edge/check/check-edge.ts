@@ -68,7 +68,7 @@ const UNADDRESSED: EdgeCheckReport = {
       ...errorFinding(
         'frontends',
         "cannot be tested: quorate.yaml lists the servers' direct addresses, so no request passes through a proxy",
-        "Set the peers' addresses to those of their frontends, and list the servers under edge: servers.",
+        "Set the peers' addresses to those of their HAProxy frontends, and list the servers under edge: servers.",
       ),
       code: 'doors',
     },

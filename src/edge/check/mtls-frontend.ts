@@ -82,7 +82,7 @@ export async function checkMtlsFrontend(context: EdgeCheckContext, active: Peer)
 
 const skipFrontend = (reason: string): UntestedEdgeBehaviour => ({
   code: 'clients-frontend',
-  text: `requests through the clients frontend, its allowlist and its headers: ${reason}`,
+  text: `requests through HAProxy's mTLS clients frontend, and its path allowlist and headers: ${reason}`,
   hint: `Set ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
 });
 
@@ -96,7 +96,7 @@ async function checkUntrustedClients(host: string, port: number): Promise<Findin
   }
   return (await probeTlsHandshake(host, port, { asks: true, identity: await createSelfSignedClientCertificate() })) ===
     'closes'
-    ? okFinding(about, 'the clients frontend refuses a client with no certificate or a self-signed one')
+    ? okFinding(about, "HAProxy's mTLS clients frontend refuses a client with no certificate or a self-signed one")
     : errorFinding(about, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
 }
 
@@ -120,11 +120,11 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
   return blocked.length === 0
     ? okFinding(
         ALLOWED_PATHS_CHECK,
-        `the clients frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
+        `HAProxy's mTLS clients frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
       )
     : errorFinding(
         ALLOWED_PATHS_CHECK,
-        `the clients frontend does not forward ${blocked.join(', ')}`,
+        `HAProxy's mTLS clients frontend does not forward ${blocked.join(', ')}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }
@@ -153,11 +153,11 @@ async function checkRefusedPaths(
   return passed.length === 0
     ? okFinding(
         REFUSED_PATHS_CHECK,
-        `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
+        `HAProxy's mTLS clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
       )
     : errorFinding(
         REFUSED_PATHS_CHECK,
-        `the clients frontend does not refuse ${passed.join(', ')}`,
+        `HAProxy's mTLS clients frontend does not refuse ${passed.join(', ')}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }

@@ -50,7 +50,7 @@ export async function checkBlocklist(input: EdgeCheckInput): Promise<EdgeCheckRe
     const hint = 'Run quorate edge check also on a proxy.';
     return {
       findings: [warningFinding(about, 'the blocklist can be tested only on a proxy', hint)],
-      untested: [{ code: 'listed-address', text: 'the blocklist: this machine is not a proxy', hint }],
+      untested: [{ code: 'listed-address', text: 'the IP blocklist: this machine is not a proxy', hint }],
     };
   }
   // The TCP frontends share one set of rules, and the clients frontend has another.
@@ -69,7 +69,7 @@ export async function checkBlocklist(input: EdgeCheckInput): Promise<EdgeCheckRe
       findings.push(errorFinding(about, text, `Run quorate edge refresh on the proxy. ${HAPROXY_CONFIG_DRIFT_HINT}`));
     } else if (own !== 'greets' || listed !== 'closes') {
       findings.push(
-        errorFinding(about, `cannot test the blocklist: port ${port} is not responding`, HAPROXY_CONFIG_DRIFT_HINT),
+        errorFinding(about, `cannot test the IP blocklist: port ${port} is not responding`, HAPROXY_CONFIG_DRIFT_HINT),
       );
     }
   }

@@ -55,7 +55,7 @@ export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<Edg
     findings,
     untested: isListed
       ? []
-      : [{ code: 'other-quotas', text: 'whether other quotas override the generated rate limits', hint }],
+      : [{ code: 'other-quotas', text: 'whether other rate limit quotas override the generated rate limits', hint }],
   };
 }
 
@@ -79,7 +79,7 @@ function checkExemptions(
   );
   if (unlimited.length > 0)
     return errorFinding(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
-  if (others.length > 0) return warningFinding(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
+  if (others.length > 0) return warningFinding(about, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
   return okFinding(about, 'are exempt from rate limits');
 }
 

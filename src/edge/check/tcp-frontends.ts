@@ -77,7 +77,7 @@ export async function checkPeerFrontends(
         : [
             {
               code: 'peer-identity',
-              text: `which peer responds at the frontend of ${unnamed.join(', ')}: the listener does not identify its peer`,
+              text: `which peer responds at the HAProxy frontend of ${unnamed.join(', ')}: the listener does not identify its peer`,
               hint: 'Install the listener stanzas that quorate deploy haproxy generates.',
             },
           ],
@@ -95,8 +95,8 @@ const isServerRefusal = (reply: VaultResponse | QuorateError): boolean =>
 function checkOneActive(names: readonly string[]): readonly Finding[] {
   if (names.length === 1) return [];
   if (names.length === 0)
-    return [errorFinding('frontends', "no peer's frontend reaches the active node", UNREACHED_HINT)];
-  const text = `the frontends of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
+    return [errorFinding('frontends', "no peer's HAProxy frontend reaches the active node", UNREACHED_HINT)];
+  const text = `the HAProxy frontends of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
   return [errorFinding('frontends', text, HAPROXY_CONFIG_DRIFT_HINT)];
 }
 

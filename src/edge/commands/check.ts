@@ -39,7 +39,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate edge check --login cert,role=erin,certificate=erin.pem,key=erin.key --format json',
-      text: 'log in for this check only, and print JSON',
+      text: 'log in with a certificate for this check only, and print JSON',
     },
   ],
   async run(context, values) {
@@ -48,7 +48,7 @@ export const command = defineCommand({
     const choice = omitUndefined({ cluster: values.cluster, login: values.login, isDirect: true });
     const { name, config: described, peers, auth } = await context.cluster(choice);
     if (config?.edge[name] === undefined || described === undefined) {
-      throw new QuorateError('cluster-unknown', `quorate.yaml has no edge section for cluster ${name}`, {
+      throw new QuorateError('cluster-unknown', `quorate.yaml has no edge (proxy) section for cluster ${name}`, {
         hint: 'See quorate deploy haproxy, and docs/edge.md.',
       });
     }
@@ -126,7 +126,7 @@ function reportLines(
     ...(count('warning') === 0 ? [] : [formatCount(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];
-  const verdict = isBad ? `The edge of ${cluster} failed the check` : `No problem found in the edge of ${cluster}`;
+  const verdict = isBad ? `The edge proxy of ${cluster} failed the check` : `No problem found in the edge proxy of ${cluster}`;
   return [
     ...renderFindings(shown, paint),
     '',

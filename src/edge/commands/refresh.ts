@@ -37,7 +37,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate edge refresh',
-      text: 'run on each proxy from a timer; exits 5 if a list is stale or invalid, and still applies the others',
+      text: 'run on each proxy from a timer; exits 5 if a blocklist is stale or invalid, and still applies the others',
     },
   ],
   async run(context, values) {
@@ -46,7 +46,7 @@ export const command = defineCommand({
     const { name } = chooseCluster(config, values.cluster);
     const sources = listBlocklistSources(config.edge[name]?.refuse, config.folder);
     if (sources.length === 0) {
-      throw new QuorateError('usage', `quorate.yaml configures no blocklist for the edge of ${name}`, {
+      throw new QuorateError('usage', `quorate.yaml configures no blocklist for the edge proxy of ${name}`, {
         hint: `Add lists or countries under edge: ${name}: refuse. See docs/edge.md.`,
       });
     }

@@ -105,7 +105,7 @@ export function proveSeparation(
     if (threshold < nodes.length) continue;
     notes.push({
       code: 'no-spare',
-      what: `${name} has no spare node: destroying one share can stop it from signing`,
+      what: `${name} has no spare node: destroying one key share can stop the wallet from signing`,
     });
   }
   return {
@@ -147,7 +147,7 @@ const MAX_LISTED_READERS = 20;
 const TOO_MANY_COMBINATIONS: SeparationCoverageGap = {
   code: 'logins-uncertain',
   cluster: '',
-  what: 'cannot check all combinations: too many roles and users could belong to the same person',
+  what: 'cannot check all combinations of identities: too many roles and users could belong to the same person',
   mend: 'Bind roles to specific subjects, so that it is clear who can log in.',
 };
 
@@ -158,8 +158,8 @@ function buildClusterModels(
   const worlds = new Map<string, ClusterAccessModel>();
   for (const one of exports) {
     if (worlds.has(one.cluster)) {
-      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, {
-        hint: 'Specify only the latest export of each cluster.',
+      throw new QuorateError('usage', `there are two policy exports of ${one.cluster}`, {
+        hint: 'Specify only the latest policy export of each cluster.',
       });
     }
     worlds.set(one.cluster, new ClusterAccessModel(one, after?.cluster === one.cluster ? after.rule : undefined));
@@ -198,7 +198,7 @@ function findSharedClusterBreaches(
         return [];
       }
       const refs = shared.map(({ name }) => ({ wallet, node: name }));
-      const mend = 'Give each node its own cluster, or set accept-shared-root: true.';
+      const mend = 'Give each MPC node its own cluster, or set accept-shared-root: true.';
       return [{ code: 'shared-cluster', wallet, who: `root of ${first.cluster}`, what, nodes: refs, ways: [], mend }];
     });
   });

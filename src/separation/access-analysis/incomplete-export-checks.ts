@@ -18,7 +18,7 @@ export function findExportGaps(
   for (const cluster of new Set(nodes.map((node) => node.cluster))) {
     const world = worlds.get(cluster);
     if (world === undefined) {
-      const what = `there is no export of ${cluster}, where nodes store their shares`;
+      const what = `there is no policy export of ${cluster}, where MPC nodes store their shares`;
       doubts.push({ code: 'export-missing', cluster, what, mend: `quorate separation export --cluster ${cluster}` });
       continue;
     }
@@ -36,7 +36,7 @@ function findClusterMismatch(
   pinned = clusterId,
 ): readonly SeparationCoverageGap[] {
   if (pinned === clusterId) return [];
-  const what = `the export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
+  const what = `the policy export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
 }
 
@@ -59,10 +59,10 @@ export function checkExportAges(
     const time = `${formatUtcMinute(to)} UTC`;
     const what =
       age < 0
-        ? `the export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
-        : `the export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
+        ? `the policy export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
+        : `the policy export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
     return [
-      { code: 'export-old', cluster, what, mend: `Export it again: quorate separation export --cluster ${cluster}` },
+      { code: 'export-old', cluster, what, mend: `Export the cluster again: quorate separation export --cluster ${cluster}` },
     ];
   });
   if (oldest !== undefined) return { doubts: found, notes: [] };
@@ -87,14 +87,14 @@ function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopolog
   return missing.map((what) => ({
     code: 'export-partial',
     cluster,
-    what: `the export of ${cluster} does not record ${what}`,
-    mend: 'Export it again, with the current policy from quorate separation export --print-policy.',
+    what: `the policy export of ${cluster} does not record ${what}`,
+    mend: 'Export the cluster again, with the current policy from quorate separation export --print-policy.',
   }));
 }
 
 function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
   const { cluster, scope, unread } = world.export;
-  const mend = 'Export it again with a token that has the policy from quorate separation export --print-policy.';
+  const mend = 'Export the cluster again with a token that has the policy from quorate separation export --print-policy.';
   const whole: readonly SeparationCoverageGap[] =
     scope === ''
       ? []
@@ -102,7 +102,7 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
           {
             code: 'export-partial',
             cluster,
-            what: `the export of ${cluster} only covers ${scope}`,
+            what: `the policy export of ${cluster} only covers ${scope}`,
             mend: 'Export the whole cluster.',
           },
         ];
@@ -119,7 +119,7 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
       code: 'policy-strange',
       cluster,
       what: `policy ${getPolicyName(key)} is not valid: ${why}`,
-      mend: 'Correct the policy, and export again.',
+      mend: 'Correct the policy, and run quorate separation export again.',
     })),
   ];
 }
@@ -130,13 +130,13 @@ function findMissingStores(
 ): readonly SeparationCoverageGap[] {
   const place = world.namespace(namespace);
   if (place === undefined) {
-    const what = `${name} stores its share in ${namespace}, which is not in the export of ${cluster}`;
+    const what = `${name} stores its share in ${namespace}, which is not in the policy export of ${cluster}`;
     return [
       {
         code: 'namespace-missing',
         cluster,
         what,
-        mend: 'Check the namespace in quorate.yaml, and that the token used for the export can read it.',
+        mend: 'Check the namespace in quorate.yaml, and that the token used for the policy export can read it.',
       },
     ];
   }

@@ -82,7 +82,7 @@ async function readCelRoles(
   from: string,
 ): Promise<readonly ExportedRole[]> {
   const names = await reader.list(namespace, from);
-  for (const name of names) reader.miss(namespace, `${from}/${name}`, 'its policies are decided by a program');
+  for (const name of names) reader.miss(namespace, `${from}/${name}`, 'its policies are computed by a CEL program');
   return names.map((name) => roleOf({}, { mount, kind: 'cel', name }, ''));
 }
 

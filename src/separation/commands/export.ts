@@ -25,13 +25,13 @@ export const command = defineCommand({
       value: 'FILE',
       description: 'SSH key to sign with: a private key, or the public key of a key in ssh-agent',
     },
-    'unsigned': { description: 'do not sign the export' },
-    'print-policy': { description: 'only print the policy that an export requires' },
+    'unsigned': { description: 'do not sign the policy export' },
+    'print-policy': { description: "only print the ACL policy that this command's token requires" },
   },
   examples: [
     {
       command: 'quorate separation export --print-policy',
-      text: 'print the policy, to pipe into bao policy write separation-export -',
+      text: 'print the required ACL policy, to pipe into bao policy write separation-export -',
     },
     {
       command: 'quorate separation export --cluster prod-eu --key ~/.ssh/id_ed25519.pub',
@@ -47,8 +47,8 @@ export const command = defineCommand({
       return undefined;
     }
     if ((values.key === undefined) === (values.unsigned !== true)) {
-      throw new QuorateError('usage', 'specify either --key FILE to sign the export, or --unsigned', {
-        hint: 'Sign the export if other people need to rely on it.',
+      throw new QuorateError('usage', 'specify either --key FILE to sign the policy export, or --unsigned', {
+        hint: 'Sign the policy export if other people need to rely on it.',
       });
     }
     if (scopes.length > 1) throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
@@ -146,7 +146,7 @@ function show({ output, cwd }: CommandContext, made: SeparationExport, files: Fi
     `written to ${formatRelativePath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
     ...(unread.length === 0
       ? []
-      : ['the export is too incomplete to verify share separation: see quorate separation export --print-policy']),
+      : ['the policy export is too incomplete to verify share separation: see quorate separation export --print-policy']),
   ]);
 }
 

@@ -159,7 +159,7 @@ const NOTES = {
   'shared-root-accepted': 'accepted',
   'no-spare': 'no share can be lost',
   'signature-unchecked': 'signatures',
-  'server-not-asked': 'policies were evaluated only by quorate',
+  'server-not-asked': 'policies were evaluated only by quorate, and not cross-checked with a server',
 } as const;
 
 function noteTable({ notes }: SeparationProof): Html | undefined {

@@ -31,31 +31,31 @@ import { formatUtcMinute } from '../../core/text-layout.ts';
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
 export const command = defineCommand({
   arguments: [
-    { name: 'EXPORT', variadic: true, description: "the clusters' exports, each with its .sig file next to it" },
+    { name: 'EXPORT', variadic: true, description: "the clusters' policy exports, each with its .sig file next to it" },
   ],
   options: {
     'wallet': { value: 'NAME', description: 'check only this wallet' },
     'allowed-signers': { value: 'FILE', description: 'file of trusted SSH keys (see ssh-keygen(1), ALLOWED SIGNERS)' },
-    'unsigned': { description: 'trust the exports without checking signatures' },
-    'oldest': { value: 'TIME', description: 'maximum age of a cluster export, such as 1d; exit 5 if one is older' },
+    'unsigned': { description: 'trust the policy exports without checking signatures' },
+    'oldest': { value: 'TIME', description: 'maximum age of a policy export, such as 1d; exit 5 if one is older' },
     'check-with-server': {
-      description: 'fail if no local server binary of the same version can cross-check the policies',
+      description: 'fail unless a local server binary of the same version can cross-check the policy evaluation',
     },
-    'without-server': { description: 'do not cross-check the policies with a server' },
-    'output': { value: 'FILE', short: 'o', description: 'also write the separation report as an HTML page' },
+    'without-server': { description: 'do not cross-check the policy evaluation with a temporary server' },
+    'output': { value: 'FILE', short: 'o', description: 'also write the key share separation report as an HTML page' },
   },
   examples: [
     {
       command: 'quorate separation prove *.separation.json --allowed-signers ~/allowed_signers',
-      text: 'exit 5 unless the exports are complete and no identity can access too many shares',
+      text: 'exit 5 unless the policy exports are complete and no identity can access too many shares',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --check-with-server --format json',
-      text: 'in CI: require that a server cross-checks the policies',
+      text: 'in CI: require that a temporary server cross-checks the policy evaluation',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --oldest 1d',
-      text: 'in a nightly job: also exit 5 if an export is more than a day old',
+      text: 'in a nightly job: also exit 5 if a policy export is more than a day old',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --output proof.html',
@@ -65,8 +65,8 @@ export const command = defineCommand({
   async run(context, values, files) {
     const signers = values['allowed-signers'];
     if ((signers === undefined) === (values.unsigned !== true)) {
-      throw new QuorateError('usage', 'specify either --allowed-signers FILE to verify the exports, or --unsigned', {
-        hint: 'Prefer --allowed-signers: anyone who can modify an unsigned export can change the result.',
+      throw new QuorateError('usage', 'specify either --allowed-signers FILE to verify the policy exports, or --unsigned', {
+        hint: 'Prefer --allowed-signers: anyone who can modify an unsigned policy export can change the result.',
       });
     }
     if (values['check-with-server'] === true && values['without-server'] === true) {
@@ -107,7 +107,7 @@ async function requireWalletConfig(context: CommandContext, wallet: string | und
   throw new QuorateError(
     'usage',
     config === undefined
-      ? 'no quorate.yaml found: it is needed to locate the shares'
+      ? 'no quorate.yaml found: it is needed to locate the MPC key shares'
       : 'quorate.yaml has no such wallet',
     { hint: 'Define the wallets and their nodes in quorate.yaml, or specify its path with --config.' },
   );
@@ -158,7 +158,7 @@ async function tryCrossCheck(
   const { crossCheckWithTemporaryServer } = await import('./server-cross-check.ts');
   if (must) return crossCheckWithTemporaryServer(context, exports, questions);
   if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
-    return { why: `there are too many policy sets (${questions.length}); use --check-with-server to check them all` };
+    return { why: `there are too many policy sets to cross-check (${questions.length}); use --check-with-server to check them all` };
   }
   try {
     return await crossCheckWithTemporaryServer(context, exports, questions);
@@ -170,7 +170,7 @@ async function tryCrossCheck(
 
 const SIGNATURES_UNCHECKED: SeparationNote = {
   code: 'signature-unchecked',
-  what: 'the signatures of the exports were not checked',
+  what: 'the signatures of the policy exports were not checked',
 };
 
 function withFindings(
@@ -218,10 +218,10 @@ function toProofError({ breaches, doubts }: SeparationProof): QuorateError | und
     return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
   }
   if (doubts.length === 0) return undefined;
-  const hint = 'Fix every item that is listed as unread, and run the command again.';
+  const hint = 'Fix every item that is listed as unread in the report, and run the command again.';
   return new QuorateError(
     'separation-unproved',
-    'the separation is not proved: some items could not be read or checked',
+    'key share separation is not proved: some items could not be read or checked',
     { hint },
   );
 }
@@ -251,12 +251,12 @@ async function readExports(
     exports.push({ ...one, ...omitUndefined({ signedBy }) });
     if (allowedSigners === undefined || signedBy !== undefined) continue;
     const { cluster } = one.export;
-    const what = `the export of ${cluster} is not signed by any of the allowed signers`;
+    const what = `the policy export of ${cluster} is not signed by any of the allowed signers`;
     doubts.push({
       code: 'export-unsigned',
       cluster,
       what,
-      mend: 'Export it again with --key, and keep FILE.sig next to the export.',
+      mend: 'Run quorate separation export again with --key, and keep FILE.sig next to the export.',
     });
   }
   return { exports, doubts };

@@ -62,7 +62,7 @@ function walletLines(
     lines.push(...formatTable(table, head), '');
   }
   const more = reaching.length - shown.length;
-  return more > 0 ? [...lines, `and ${more} more without a breach`, ''] : lines;
+  return more > 0 ? [...lines, `and ${more} more identities without a breach`, ''] : lines;
 }
 
 function custodyLines(name: string, { custodians, smallestSets }: SeparationProof): string[] {

@@ -26,7 +26,7 @@ export function findUnverifiedRosters(
     const seal = namespace === '' ? world.export.seal : world.namespace(namespace)?.seal;
     const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
     if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
-    const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal configuration`;
+    const what = `the custodian roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal configuration`;
     doubts.push({
       code: 'custodians-mismatch',
       cluster,

@@ -106,7 +106,7 @@ export function verifyBackupManifest(wallet: Wallet, { manifest, text, signature
   if (view !== undefined && findCommittedShareHeader(wallet, view, node)?.hash === hash) return view;
   throw invalidBackupError(
     `the backup manifest has no commit record for epoch ${epoch} signed by the nodes in quorate.yaml`,
-    "Use the version of quorate.yaml that lists the nodes and signing keys of the backup's epoch.",
+    'Use the version of quorate.yaml that lists the nodes and signing keys of the time when the backed-up share was created.',
   );
 }
 

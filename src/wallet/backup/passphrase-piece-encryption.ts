@@ -57,7 +57,7 @@ export function verifyPassphrasePieceRequest(
   if (isStatementSignedWithKey(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
-    `the restore invitation was not signed with ${node}'s signing key in your quorate.yaml`,
+    `the invitation to restore a backup was not signed with ${node}'s signing key in your quorate.yaml`,
     {
       hint: 'Do not submit your piece of the backup passphrase. If the node has a new signing key, first get the reviewed quorate.yaml from its usual source.',
     },

@@ -60,8 +60,8 @@ export function identifyPassphrasePieceOwner(
   const whose = expected === undefined ? 'this' : `${expected}'s input`;
   const bytes = decodePiece(piece);
   if (bytes === undefined) {
-    throw new QuorateError('share-invalid', `${whose} is not a valid backup piece`, {
-      hint: "A backup piece (part of the passphrase) has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
+    throw new QuorateError('share-invalid', `${whose} is not a valid piece of the backup passphrase`, {
+      hint: "A piece of the backup passphrase has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
     });
   }
   const line = encodeSecretHex(bytes, '\n');
@@ -102,8 +102,8 @@ export async function decryptBackup(
   });
   if (salted === undefined)
     throw invalidBackupError(
-      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces of the passphrase`,
-      'Use the backup of another epoch.',
+      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces of the backup passphrase`,
+      'Use the backup of another key share version (epoch).',
     );
   try {
     assertShareMatchesHeaderHash(salted, manifest.header);

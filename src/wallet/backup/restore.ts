@@ -103,7 +103,7 @@ export function restoreShare(
       throw nodeEpochConflictError(
         wallet,
         header.epoch,
-        `the backup is not from the committed epoch (${current.epoch})`,
+        `the backup is not from the committed key share epoch (${current.epoch})`,
       );
     }
     if (!(await canRead(wallet, node, current))) {

@@ -59,7 +59,7 @@ export async function runShareVerifier(
   const what = own === undefined ? 'public commitment' : `share on ${own.node}`;
   throw new QuorateError(
     'commitment-mismatch',
-    `the verifier program reports that epoch ${epoch ?? 0} has an invalid ${what}`,
+    `the verifier program reports that key share epoch ${epoch ?? 0} has an invalid ${what}`,
     {
       hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
     },
@@ -72,7 +72,7 @@ export async function runCommitmentVerifier(context: CommandContext, program: st
     await runShareVerifier(context, program, headers);
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
-    context.output.warn(`the commitment was not checked here, because the verifier ${program} is not installed`);
+    context.output.warn(`the key share's public commitment was not checked here, because the verifier ${program} is not installed`);
   }
 }
 

@@ -48,11 +48,11 @@ export const walletOptions = {
 } as const;
 
 export const nodeOptions = {
-  node: { value: 'NAME', description: "name of this machine's node (QUORATE_NODE_NAME)" },
+  node: { value: 'NAME', description: "name of this machine's MPC node (QUORATE_NODE_NAME)" },
   ...pinOptions,
   home: {
     value: 'DIR',
-    description: "folder with the node's keys and state (QUORATE_NODE_HOME; default: /var/lib/quorate)",
+    description: "folder with the MPC node's keys and state (QUORATE_NODE_HOME; default: /var/lib/quorate)",
   },
 } as const;
 
@@ -138,7 +138,7 @@ export async function fetchSessionClusterId(
 export function resolveNodeName(context: CommandContext, node: string | undefined): string {
   const name = node ?? context.env['QUORATE_NODE_NAME'];
   if (name !== undefined && name !== '') return name;
-  throw new QuorateError('usage', 'no node specified: use --node NAME, or set QUORATE_NODE_NAME');
+  throw new QuorateError('usage', 'no MPC node specified: use --node NAME, or set QUORATE_NODE_NAME');
 }
 
 /** What says which node this machine is, and how its token is opened. */
@@ -274,7 +274,7 @@ function assertSeparateClusters(wallet: string, shared: NodesSharingClusters, ac
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
-    hint: 'Give each node its own cluster, or set accept-shared-root: true. A root token there can read both stores.',
+    hint: "Give each MPC node its own cluster, or set accept-shared-root: true. A root token there can read both nodes' KV stores.",
   });
 }
 
@@ -287,7 +287,7 @@ function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, c
     const other = places.get(place);
     if (other !== undefined) {
       throw new QuorateError('policy', `${other} and ${node} of ${wallet} store their shares at the same KV path`, {
-        hint: 'Give each node its own mount or namespace, or ideally its own cluster.',
+        hint: 'Give each MPC node its own mount or namespace, or ideally its own cluster.',
       });
     }
     places.set(place, node);
@@ -295,5 +295,5 @@ function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, c
 }
 
 export function formatSharedClusterWarnings(shared: NodesSharingClusters): string[] {
-  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their stores`);
+  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their KV stores`);
 }

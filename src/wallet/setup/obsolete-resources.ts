@@ -102,13 +102,13 @@ export async function findObsoleteNodeResources(
         isInUse = true;
         if (isFromSetup)
           warn(
-            `${role.path} grants ${name}, and was kept because a node has no role in quorate.yaml. Delete the role if no node uses it.`,
+            `${role.path} grants the policy ${name}, and was kept because a node has no role in quorate.yaml. Delete the role if no node uses it.`,
           );
       } else if (isFromSetup) {
         result.leftovers.push(describeStaleRole(role));
       } else {
         warn(
-          `${role.path} grants ${name}, and was kept because quorate did not create it. Delete the role if no node uses it.`,
+          `${role.path} grants the policy ${name}, and was kept because quorate did not create it. Delete the role if no node uses it.`,
         );
       }
     }

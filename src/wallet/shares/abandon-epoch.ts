@@ -43,7 +43,7 @@ export function abandonEpochOrLostShare(wallet: Wallet, node: MpcNode, epoch: nu
     }
     if (current.acknowledged.size < wallet.threshold) {
       const needed = `${wallet.threshold} nodes have acknowledged their shares`;
-      throw nodeEpochConflictError(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
+      throw nodeEpochConflictError(wallet, epoch, `this MPC node can only abandon its lost key share once ${needed}`);
     }
     await saveCommittedEpoch(wallet, node, current);
     await reportShareLostOrRestored(wallet, node, current, false);
@@ -64,13 +64,13 @@ export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletSt
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      "this node has already signed the epoch's commit record, which cannot be undone",
+      'this node has already signed its approval (commit record) of this share refresh, which cannot be undone',
     );
   }
-  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
+  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const open = findPendingSignedEpoch(node.name, state, view);
   if (open !== undefined)
-    throw nodeEpochConflictError(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
+    throw nodeEpochConflictError(wallet, epoch, `this node has approved the share refresh to epoch ${open}, which is unfinished`);
   // The decision for a later epoch already keeps the node from signing this one.
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });

@@ -95,7 +95,7 @@ export class ChunkedShareEnvelopeStore {
   }
 
   #hint(): string {
-    return `Large shares are stored in parts, which the node's policy must allow: run quorate shares setup ${this.#wallet}.`;
+    return `Large key shares are stored in parts, which the node's policy must allow: run quorate shares setup ${this.#wallet}.`;
   }
 }
 

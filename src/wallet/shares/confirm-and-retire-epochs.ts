@@ -52,7 +52,7 @@ export function confirmEpoch(
       throw nodeEpochConflictError(
         wallet,
         epoch,
-        `cannot confirm this epoch, because the committed epoch is ${current.epoch}`,
+        `cannot confirm this key share epoch, because the committed epoch is ${current.epoch}`,
       );
     }
     const evidence = 'type' in offered ? offered : await checkSignature(wallet, node, current, offered.signature);
@@ -60,7 +60,7 @@ export function confirmEpoch(
     if (missing.length > 0) {
       throw new QuorateError(
         'backup-missing',
-        `no backup of epoch ${current.epoch} has been reported by ${missing.join(', ')} yet`,
+        `no backup of key share epoch ${current.epoch} has been reported by ${missing.join(', ')} yet`,
         {
           hint: 'Run quorate shares backup on these nodes, and quorate shares refresh as an operator. Then confirm again.',
         },
@@ -122,7 +122,7 @@ async function checkSignature(
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
-      `the signature is not valid for epoch ${current.epoch}'s challenge and the wallet's public key`,
+      `the test signature is not valid for epoch ${current.epoch}'s challenge and the wallet's public key`,
       {
         hint: `Nothing was confirmed. If the new shares cannot sign, revert on all nodes: quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
       },
@@ -142,7 +142,7 @@ async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: stri
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
     'signature-invalid',
-    `this signature was created before ${node.name} booted with epoch ${epoch}, so it does not test the stored share`,
+    `this test signature was created before ${node.name} booted with epoch ${epoch}, so it does not test the stored share`,
     { hint: "Restart every node's program with quorate node boot, and create a new test signature." },
   );
 }
@@ -159,7 +159,7 @@ async function findWalletKey(
   if (key !== undefined && other === undefined) return key;
   throw new QuorateError(
     'commitment-mismatch',
-    `the public key of ${wallet.name} is unknown: epoch ${other?.epoch ?? epoch} was stored without it, or with a different key`,
+    `the public key of ${wallet.name} is unknown: key share epoch ${other?.epoch ?? epoch} was stored without it, or with a different key`,
     { hint: "Add the public key that owns the funds to the wallet in quorate.yaml, as public-key: 'HEX'." },
   );
 }

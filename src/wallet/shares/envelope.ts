@@ -79,7 +79,7 @@ export function assertShareSize({ length }: Uint8Array): void {
     'share-invalid',
     `a key share must have 1 to ${MAX_MPC_SHARE_BYTES} bytes, but this one has ${length}`,
     {
-      hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
+      hint: 'Check that the MPC program succeeded, and that this is the right file or file descriptor.',
     },
   );
 }
@@ -126,7 +126,7 @@ export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: 
   const { header, key, enc, ciphertext } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (key !== opener.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
-      hint: `Check that this is the right node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
+      hint: `Check that this is the right MPC node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
     });
   }
   const sealed = { enc: bytes(enc), ciphertext: bytes(ciphertext) };

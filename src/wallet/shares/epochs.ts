@@ -271,7 +271,7 @@ export function buildCommitRecord(
   const [first] = staged;
   const [liar] = view.contradicted;
   if (view.commit === undefined && liar !== undefined) {
-    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements about this epoch`);
+    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements about this key share epoch`);
   }
   if (first?.found === undefined) return undefined;
   const indices = new Set<ShareHeader['index']>();
@@ -281,7 +281,7 @@ export function buildCommitRecord(
     if (found.header.from !== first.found.header.from) {
       const hint =
         'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
-      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} did not revert to the same epoch`, hint);
+      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} did not revert to the same key share epoch`, hint);
     }
     if (
       serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header) ||
@@ -435,8 +435,8 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     throw epochConflictError(
       wallet,
       draft.epoch,
-      'every node has signed two different commit records for this epoch',
-      'Do not start the nodes: either all their states were rolled back, or all their keys were stolen.',
+      'every MPC node has signed two different commit records for this key share epoch',
+      'Do not start the MPC nodes: either all their state files were rolled back, or all their signing keys were stolen.',
     );
   }
   const [vote] = decided;

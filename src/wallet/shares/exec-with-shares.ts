@@ -120,7 +120,7 @@ export function execWithShares(
   if (process.execve === undefined)
     throw new QuorateError(
       'program-failed',
-      'cannot start the program: this version of Node.js does not support process.execve',
+      'cannot start the MPC program: this version of Node.js does not support process.execve',
     );
   const script = `exec "$@" ${SHARES_DESCRIPTOR}<&0 </dev/null`;
   process.execve('/bin/sh', ['sh', '-c', script, 'sh', file, ...args], {

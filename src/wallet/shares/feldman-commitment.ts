@@ -24,7 +24,7 @@ export async function verifyShareCommitment(
     header.scheme === 'feldman-secp256k1'
       ? matchesCommitment((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header, share, 'big')
       : matchesCommitment((await import('@noble/curves/ed25519.js')).ed25519.Point, header, share, 'little');
-  if (!fits) throw mismatch('the share does not match the public commitment');
+  if (!fits) throw mismatch('the share does not match the public commitment (Feldman VSS)');
   return 'checked';
 }
 
@@ -72,7 +72,7 @@ function matchesCommitment<P extends Point<P>>(
   const scalar = scalarOf(share, order);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
     throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
-      hint: `It must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
+      hint: `The share must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
     });
   }
   return curve.BASE.multiply(scalar).equals(publicShare(curve, points, header.index));
@@ -82,7 +82,7 @@ function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: Pu
   const points = pointsOf(curve, header);
   const [key] = points;
   if (key === undefined || key.equals(curve.ZERO) || publicShare(curve, points, header.index).equals(curve.ZERO)) {
-    throw mismatch('the public commitment corresponds to a key or share of zero');
+    throw mismatch("the key share's public commitment corresponds to a key or share of zero");
   }
   return key.toHex();
 }
@@ -101,7 +101,7 @@ function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }
       return point;
     });
   } catch {
-    throw mismatch('the public commitment contains an invalid point');
+    throw mismatch("the key share's public commitment contains an invalid point");
   }
 }
 

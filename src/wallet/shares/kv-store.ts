@@ -208,7 +208,7 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   const result = v.safeParse(schema, data);
   if (result.success) return result.output;
   throw new QuorateError('statement-invalid', `the node's KV store does not contain a valid list of ${what}`, {
-    hint: 'Another client has written to the store. Restore the previous KV version, and check the policies.',
+    hint: 'Another client has written to the KV store. Restore the previous KV version, and check the policies.',
   });
 }
 

@@ -164,9 +164,9 @@ function assumedState(
     if (away.length > 0) {
       throw new QuorateError(
         'state-missing',
-        `${node} has no local state, and the export lacks the store of ${away.join(', ')}`,
+        `${node} has no local state, and the exported status file lacks the KV store of ${away.join(', ')}`,
         {
-          hint: 'Export it again (quorate shares status --export) when the stores of all other nodes are reachable.',
+          hint: 'Run quorate shares status --export again when the KV stores of all other nodes are reachable.',
         },
       );
     }

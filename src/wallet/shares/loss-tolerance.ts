@@ -96,7 +96,7 @@ export function getNoRedundancyWarning(wallet: Wallet): string | undefined {
   const bare = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
   if (wallet.nodes.size > wallet.threshold || bare.length === 0) return undefined;
   return (
-    `${wallet.name} has no spare node, and no backup of ${bare.join(', ')}: losing one disk, HSM or cluster loses its key ` +
+    `${wallet.name} has no spare node, and no backup of ${bare.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
     'permanently. Give each node a backup in quorate.yaml, or accept the risk with "backup: none" in the wallet.'
   );
 }

@@ -76,7 +76,7 @@ function missingSigningKey(home: string): QuorateError {
     `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
     {
       hint:
-        'Check --home. On a new node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
+        'Check --home. On a new MPC node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
         'operator run quorate shares replace-key.',
     },
   );
@@ -156,7 +156,7 @@ export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
         text ?? '[]',
       );
       if (result.success) return result.output;
-      throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
+      throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record (the signed result of a share refresh)`, {
         hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
       });
     },

@@ -22,7 +22,7 @@ export async function requireNodeState(node: MpcNode): Promise<NodeState> {
 export function missingNodeStateError(node: string): QuorateError {
   return new QuorateError(
     'state-missing',
-    `${node} has no local state, so it cannot detect whether its store was rolled back`,
+    `${node} has no local state, so it cannot detect whether its KV store was rolled back`,
     {
       hint:
         'Restore its state file. Or have an operator run quorate shares status --export FILE, and start this node once with ' +
@@ -41,20 +41,20 @@ export function limitWalletStateToAcceptedEpoch(wallet: Wallet, state: NodeState
     ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
   );
   if (committed >= state.committed) return { ...view, committed };
-  const what = `${wallet.name}: the store is at epoch ${committed}, but this node has already used epoch ${state.committed}`;
+  const what = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
   if (view.rejected > 0) {
     const rejected = formatCount(view.rejected, 'statement', 'statements');
     throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} with an invalid signature or content`, {
       hint:
-        'Restore the nodes and signing keys that committed the epoch in quorate.yaml. To change a key, use ' +
-        'quorate shares replace-key; to change the nodes, create a new wallet. If nothing was changed, the store was rolled back: ' +
+        'In quorate.yaml, restore the nodes and signing keys that committed the current key shares. To change a key, use ' +
+        'quorate shares replace-key; to change the nodes, create a new wallet. If nothing was changed, the KV store was rolled back: ' +
         'quorate shares refresh restores the commit record.',
     });
   }
   throw new QuorateError('epoch-stale', what, {
     hint:
-      'The store was rolled back; find out who did it. Have an operator restore the commit record with quorate shares ' +
-      `refresh. If no store has it, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
+      'The KV store was rolled back; find out who did it. Have an operator restore the commit record with quorate shares ' +
+      `refresh. If no KV store has that record, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
   });
 }
 
@@ -84,8 +84,8 @@ export function requireCommittedEpoch(wallet: Wallet, view: WalletState): EpochS
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
   const unknownKeys =
-    'If an epoch was committed before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
-  throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet`, {
+    'If this wallet had committed key shares before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
+  throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet (no key shares are in use)`, {
     hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
   });
 }
@@ -119,7 +119,7 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
   if (state !== undefined && !follows(wallet, state, current)) {
     throw new QuorateError(
       'node-busy',
-      `${node.name} signed an epoch later than ${epoch} while this command was running`,
+      `${node.name} approved a share refresh to an epoch later than ${epoch} while this command was running`,
       {
         hint: 'Try again.',
       },
@@ -143,7 +143,7 @@ export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Prom
   const record = await node.state.readRecord();
   const { committed } = computeWalletState(wallet, record);
   if (committed === 0) {
-    throw new QuorateError('epoch-stale', `${node.name} has no copy of a commit record of ${wallet.name}`, {
+    throw new QuorateError('epoch-stale', `${node.name} has no copy of the signed record of the last share refresh of ${wallet.name}`, {
       hint: 'Run this command on another node, or restore a cluster snapshot taken after the last refresh.',
     });
   }

@@ -164,7 +164,7 @@ async function signCommit(
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      'this node has already abandoned this epoch, signed a different commit record for it, or moved on to a later epoch',
+      'this node has already abandoned this share refresh, approved different shares for it, or moved on to a later epoch',
     );
   }
   // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
@@ -173,13 +173,13 @@ async function signCommit(
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      `this epoch is not the successor of epoch ${state.committed}, whose share this node uses`,
+      `the new key shares do not directly follow epoch ${state.committed}, whose share this node uses`,
     );
   }
   const loss = await findShareLossError(wallet, node, next);
   if (loss !== undefined) {
     throw new QuorateError(loss.code, loss.message, {
-      hint: `This epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
+      hint: `This key share epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
     });
   }
   await assertSameWalletKey(wallet, view, await readVerifiedShareHeader(wallet, node, next));

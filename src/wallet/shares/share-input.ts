@@ -30,8 +30,8 @@ export interface ShareDocument {
 type ErrorFactory = (problem: string) => QuorateError;
 const asUsage: ErrorFactory = (problem) => new QuorateError('usage', `--${problem}`);
 const asDocument: ErrorFactory = (problem) =>
-  new QuorateError('share-invalid', `the input is not a valid JSON share document: ${problem}`, {
-    hint: 'Nothing was stored. Check that the program succeeded, and that it prints one JSON object and nothing else.',
+  new QuorateError('share-invalid', `the input is not a valid key share in JSON format: ${problem}`, {
+    hint: 'Nothing was stored. Check that the MPC program succeeded, and that it prints one JSON object and nothing else.',
   });
 
 /** Lower-case hexadecimal without `0x`; undefined for any other text. */
@@ -69,7 +69,7 @@ export function parseCommitment(value: unknown, refuse = asUsage): string[] {
 
 export function parseProtocolRunId(value: unknown, refuse = asUsage): string {
   if (v.is(protocolRunIdSchema, value)) return value;
-  throw refuse('the protocol run id must have 1 to 128 letters, digits and . _ : -');
+  throw refuse('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
 const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
@@ -82,7 +82,7 @@ export function parseShareDocument(text: string): ShareDocument {
   }
   const fields = parsed.output;
   if (Object.keys(fields).some((key) => !SHARE_DOCUMENT_KEYS.includes(key)))
-    throw asDocument(`the only allowed keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
+    throw asDocument(`the only allowed JSON keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
   const optional = <T>(key: string, parse: (value: unknown, refuse: ErrorFactory) => T): T | undefined =>
     fields[key] === undefined ? undefined : parse(fields[key], asDocument);
   return {
@@ -92,7 +92,7 @@ export function parseShareDocument(text: string): ShareDocument {
     run: optional('run', parseProtocolRunId),
     epoch: optional('epoch', (value) => {
       if (v.is(epochSchema, value)) return value;
-      throw asDocument('epoch must be a positive integer');
+      throw asDocument('epoch (the key share version) must be a positive integer');
     }),
     share: decodeShare(fields['share'], fields['shareHex']),
   };

@@ -64,7 +64,7 @@ export function parseNodeStatement<S extends v.GenericSchema>(
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
     throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
-      hint: 'The signed statement was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.',
+      hint: "The node's signed message was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.",
     });
   }
   return result.output;

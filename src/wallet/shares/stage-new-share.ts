@@ -71,7 +71,7 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
       throw nodeEpochConflictError(
         wallet,
         from,
-        `the nodes can only revert to an epoch before the committed epoch (${view.committed})`,
+        `the nodes can only revert to key shares from before the committed epoch (${view.committed})`,
       );
     }
     if ((await findShareLossError(wallet, node, from)) !== undefined) {
@@ -79,10 +79,10 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
       const kept = (await node.store.headers())
         .map((one) => one.epoch)
         .filter((one) => one < view.committed && keys.includes(one));
-      throw new QuorateError('share-undecryptable', `${node.name} no longer has its share of epoch ${from}`, {
+      throw new QuorateError('share-undecryptable', `${node.name} no longer has its key share of epoch ${from}`, {
         hint:
           `This node has ${kept.length === 0 ? 'no earlier epoch' : `these earlier epochs: ${kept.join(', ')}`}. ` +
-          `With a backup of epoch ${from}, use quorate shares restore --go-back on this node.`,
+          `With a backup of key share epoch ${from}, use quorate shares restore --go-back on this node.`,
       });
     }
     return withDecryptedShare(wallet, node, from, (own) =>
@@ -224,26 +224,26 @@ async function assertStageable(
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      `this node has not switched to epoch ${view.committed} yet: run ${first}`,
+      `this node has not started using its key share of epoch ${view.committed} yet: run ${first}`,
     );
   }
   if (epoch <= view.committed)
-    throw nodeEpochConflictError(wallet, epoch, `epoch ${view.committed} is already committed`);
+    throw nodeEpochConflictError(wallet, epoch, `key share epoch ${view.committed} is already committed`);
   if (epoch <= lastFormerEpoch(wallet)) {
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`,
+      `a former signing key is still valid for this key share epoch; use an epoch above ${lastFormerEpoch(wallet)}`,
     );
   }
   if ((state.decided?.epoch ?? 0) > epoch)
-    throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
+    throw nodeEpochConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) {
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      'this epoch was abandoned, or a node signed contradictory statements for it; use the next number',
+      'this key share epoch was abandoned, or a node signed conflicting records for it; use the next epoch number',
     );
   }
 }
@@ -261,9 +261,9 @@ function assertNoOpenVote(wallet: Wallet, node: MpcNode, state: NodeState, view:
   if (open === undefined || open >= epoch || open <= view.committed) return;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: this node has already signed epoch ${open}, which is still in progress`,
+    `${wallet.name}: this node has already approved the share refresh to epoch ${open}, which is unfinished`,
     {
-      hint: 'Finish that epoch with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
+      hint: 'Finish that refresh with quorate shares refresh on all nodes, or abandon it on a node that has not approved it.',
     },
   );
 }
@@ -298,7 +298,7 @@ async function store(
       throw nodeEpochConflictError(
         wallet,
         epoch,
-        'this node has already staged this epoch, but the share is missing from its store; use the next number',
+        'this node has already staged a share for this epoch, but it is missing from the KV store; use the next epoch number',
       );
     }
     await assertBelowEpochLimit(wallet, node, header);
@@ -330,7 +330,7 @@ async function assertBelowEpochLimit(
   if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: the store has reached its limit of ${MAX_STORED_EPOCHS} epochs`,
+    `${wallet.name}: the KV store has reached its limit of ${MAX_STORED_EPOCHS} key share epochs`,
     {
       hint:
         'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +

@@ -131,11 +131,11 @@ export function listStoreAnomalyWarnings(
   const unreported = signs.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
   return [
     ...unreported.map((node): WalletStatusWarning => {
-      const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
+      const text = `The KV store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): WalletStatusWarning => {
-      const text = `${node}'s epoch statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s share refresh messages are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
@@ -150,7 +150,7 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
   const missing = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
   const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
     if (evidence.type !== 'decision') return [];
-    const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without evidence, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
+    const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without a test signature, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
     return [{ code: 'no-evidence', severity: 'open', text }];
   });
   return [
@@ -177,7 +177,7 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): Wall
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
   const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
-  const text = `The nodes have staged different refresh attempts, as epochs ${numbers.join(' and ')}. Run the refresh again on all nodes, with a run id.`;
+  const text = `The nodes stored new shares under different epochs (${numbers.join(' and ')}). Run the refresh again on all nodes, with a run id.`;
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
@@ -194,7 +194,7 @@ function recoveryStep(wallet: Wallet, current: EpochState, node: string, kept: n
   }
   if (revert !== undefined) return `To recover, ${revert}`;
   return wallet.nodes.size - listNodesWithLostShare(wallet, current).length >= wallet.threshold
-    ? 'Generate a new share for this node with the MPC program, as the next epoch.'
+    ? 'Generate a new share for this node with the MPC program, as the next key share version (epoch).'
     : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
 
@@ -215,7 +215,7 @@ function keptAdvice(
     : unconfirmed.length === 0 || canConfirmAutomatically(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0
-        ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
+        ? `Key share epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
         : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
   return { code: 'epoch-kept', severity: 'open', text: `${which} can still reconstruct the key. ${step}` };
 }

@@ -51,7 +51,7 @@ export async function withDecryptedShare<T>(
   const envelope = await readEncryptedNodeShare(wallet, node, number);
   const opener = await node.keys.opener(number);
   if (envelope === undefined || opener === undefined) {
-    const what = envelope === undefined ? 'share in the store' : 'private key';
+    const what = envelope === undefined ? 'share in its KV store' : 'private key';
     throw new QuorateError('share-undecryptable', `${node.name} has no ${what} for epoch ${number}`, {
       hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
     });
@@ -148,7 +148,7 @@ export async function readEncryptedNodeShare(
   const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
   if (isOwn && isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch)) return one;
   throw new QuorateError('statement-invalid', `${node.name}'s stored share was not signed by ${node.name}`, {
-    hint: 'Do not start the node: another client wrote this share. Find out who can write to the store.',
+    hint: 'Do not start the node: another client wrote this share. Find out who can write to the KV store.',
   });
 }
 
@@ -213,13 +213,13 @@ async function recoveryHint(
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;
   const ways = [
     ...(wallet.backups?.has(node.name) === true
-      ? ['Restore its backup of this epoch with quorate shares restore, or else an earlier one with --go-back.']
+      ? ["Restore the node's backup of this key share version (epoch) with quorate shares restore, or else an earlier one with --go-back."]
       : []),
     ...((await node.keys.epochs()).includes(previous)
       ? [`All nodes can revert together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]
       : []),
     ...(wallet.nodes.size > wallet.threshold
-      ? ['The other nodes can still sign, and can give this node a new share in the next epoch.']
+      ? ['The other nodes can still sign, and can give this node a new share in the next share refresh.']
       : []),
   ];
   const copy = inStore

@@ -58,7 +58,7 @@ export async function verifyWallet(
     if (statements instanceof QuorateError) {
       // What is there and is no list of statements is worse than a server that is away.
       const verdict = statements.code === 'statement-invalid' ? 'wrong' : 'unreachable';
-      findings.push({ verdict, node, text: `cannot read its store: ${statements.message}` });
+      findings.push({ verdict, node, text: `cannot read its KV store: ${statements.message}` });
     } else lists.set(node, statements);
   }
   const all = mergeVerifiedEpochStatements(wallet, ...lists.values());
@@ -86,7 +86,7 @@ export async function verifyWallet(
     }
   }
   if (new Set(keys.values()).size > 1) {
-    findings.push({ verdict: 'wrong', text: `epochs ${[...keys.keys()].join(' and ')} have different public keys` });
+    findings.push({ verdict: 'wrong', text: `key share epochs ${[...keys.keys()].join(' and ')} have different public keys` });
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
@@ -129,19 +129,19 @@ function storeFindings(
         {
           verdict: 'wrong',
           node,
-          text: `${formatCount(rejected, 'epoch statement', 'epoch statements')} in its store with an invalid signature or content`,
+          text: `${formatCount(rejected, 'refresh message', 'refresh messages')} in its KV store with an invalid signature or content`,
         },
       ];
     }
     if (lacks > 0) {
-      const text = `its store lacks ${formatCount(lacks, 'epoch statement', 'epoch statements')}: run quorate shares refresh to copy them`;
+      const text = `its KV store lacks ${formatCount(lacks, 'signed refresh message', 'signed refresh messages')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `${formatCount(list.length, 'epoch statement', 'epoch statements')}, all signed by nodes of the wallet`,
+        text: `${formatCount(list.length, 'refresh message', 'refresh messages')}, all signed by nodes of the wallet`,
       },
     ];
   });
@@ -149,7 +149,7 @@ function storeFindings(
 
 function contradictions({ epoch, contradicted }: EpochState): WalletFinding[] {
   const text =
-    'it signed two contradictory statements: its signing key may be stolen, or its state or store was rolled back';
+    'it signed two contradictory statements: its signing key may be stolen, or its state file or KV store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
@@ -172,7 +172,7 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): Wa
   if (restated === undefined) {
     // Without all of them in the stores nobody can see that the record is of one set.
     if (findings.length === 0)
-      tell('wrong', `it has a commit record, but the shares staged by ${without(epoch.staged)} are missing`);
+      tell('wrong', `the epoch is committed, but the shares staged by ${without(epoch.staged)} are missing`);
   } else if (JSON.stringify(restated) === JSON.stringify(named))
     tell('good', 'committed: all nodes signed the commit record for the staged shares');
   else tell('wrong', 'its commit record does not match the staged shares');
@@ -233,7 +233,7 @@ function envelopeFindings(
     if (one === undefined) {
       // A node that was restored has only the committed epoch.
       const isEarlier = epochs.some((other) => other.commit !== undefined && other.epoch > epoch);
-      const text = 'its encrypted share is missing from its store';
+      const text = 'its encrypted share is missing from its KV store';
       return [{ verdict: isEarlier ? 'open' : 'wrong', node, epoch, text }];
     }
     if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch) || one.node !== node) {

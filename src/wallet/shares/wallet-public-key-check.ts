@@ -24,7 +24,7 @@ function compress(key: string): string {
 export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
   if (key !== undefined && wallet.publicKey !== undefined && !isSamePublicKey(key, wallet.publicKey)) {
-    throw keyMismatchError(wallet, `the public key of epoch ${next.epoch} does not match the one in quorate.yaml`);
+    throw keyMismatchError(wallet, `the public key of key share epoch ${next.epoch} does not match the one in quorate.yaml`);
   }
   // After an epoch without a known key, one with a wrong key can be committed. The way back must stay open then.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
@@ -33,7 +33,7 @@ export async function assertSameWalletKey(wallet: Wallet, view: WalletState, nex
     const old = header.scheme === next.scheme ? await findKey(header) : undefined;
     if (header.scheme === next.scheme && (old === undefined || isSamePublicKey(old, key ?? ''))) continue;
     const what = header.scheme === next.scheme ? 'public key' : 'scheme';
-    throw keyMismatchError(wallet, `epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
+    throw keyMismatchError(wallet, `key share epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
   }
 }
 
@@ -50,8 +50,8 @@ function previousHeaders(wallet: Wallet, view: WalletState, next: PublicHeader):
   if (all.length > 0) return own.length > 0 ? own : all;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: the store lacks the staged shares of epoch ${next.previous}, so its public key is unknown`,
-    { hint: "Run quorate shares refresh to copy them from the other nodes' stores." },
+    `${wallet.name}: the KV store lacks the staged shares of epoch ${next.previous}, so its public key is unknown`,
+    { hint: "Run quorate shares refresh to copy the missing data from the other nodes' KV stores." },
   );
 }
 

@@ -129,7 +129,7 @@ export async function checkNodeTlsFiles(
   }
   const names = own.names.map((name) => `DNS:${name}`).join(', ');
   if (!fits || !certificate.verify(parseSigningPublicKey(key)) || certificate.subjectAltName !== names) {
-    faults.push(`${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root`);
+    faults.push(`${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root certificate`);
   }
   const expires = certificate.validToDate;
   if (expires.getTime() - Date.now() < MIN_REMAINING_VALIDITY_MS)

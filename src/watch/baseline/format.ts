@@ -37,7 +37,7 @@ export const formatBaselineJson = ({
 /** What is normal for all, the busiest first: what each comes to in ten minutes on most days, and the highest that is normal. */
 export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]): string[] {
   if (all.length === 0)
-    return ['No baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
+    return ['No usage baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
   const people = [...groupBaselinesByIdentity(all).values()];
   const busiest = people.toSorted((one, other) => sumOf(other) - sumOf(one)).slice(0, MAX_LISTED_IDENTITIES);
   const rows = busiest.map((normals) => [

@@ -153,7 +153,7 @@ const createCorruptBaselineFinding = (at: number): WatchFinding => ({
   what: 'the saved baseline is corrupt and will be rebuilt',
   releasedWhat: 'what was learnt of normal use is damaged, and is learnt anew',
   at,
-  why: 'Until the baseline is rebuilt, in about two weeks, only very large spikes are detected.',
+  why: 'Until the usage baseline is rebuilt, in about two weeks, only very large spikes are detected.',
   next: 'Restore the state file from a backup if there is one. If the file was not edited, check the disk.',
   quiet: QUIET_SECONDS,
 });

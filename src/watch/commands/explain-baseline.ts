@@ -21,7 +21,7 @@ export async function explainBaseline(
   const found = who.length === 0 ? normals : filterBaselinesByIdentity(normals, who);
   if (who.length > 0 && found.length === 0) {
     throw new QuorateError('usage', `there is no usage baseline for ${who.join(' ')}`, {
-      hint: 'A baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
+      hint: 'A usage baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
     });
   }
   output.result({ normal: found.map(formatBaselineJson) }, () =>
@@ -37,14 +37,14 @@ async function readSavedBaselines(stateFile: string, falseAlarms: number): Promi
   const state = await readWatchState(stateFile);
   if (state === undefined) {
     throw new QuorateError('file-missing', `the state file ${stateFile} does not exist`, {
-      hint: "quorate watch creates it while following a log. To read a service's state file, pass --state FILE.",
+      hint: "quorate watch creates the state file while following a log. To read a service's state file, pass --state FILE.",
     });
   }
   const baseline = new UsageBaseline(falseAlarms);
   const saved = state.rules['spike'];
   if (saved !== undefined && !baseline.restore(saved)) {
     throw new QuorateError('file-invalid', `the usage baseline in ${stateFile} is corrupt`, {
-      hint: 'Run quorate watch to rebuild it.',
+      hint: 'Run quorate watch to rebuild the usage baseline.',
     });
   }
   return baseline.normal();

@@ -70,7 +70,7 @@ export async function watchOnce(
 }
 
 /** A server that is in use always writes. */
-const EMPTY_LOG_HINT = 'Check that the server writes to this log, and that its audit device is enabled.';
+const EMPTY_LOG_HINT = 'Check that the server writes to this audit log, and that its audit device is enabled.';
 
 const sinceText = (from: number | undefined): string =>
   from === undefined ? '' : ` since ${new Date(from).toISOString().slice(0, 19)}Z`;
@@ -90,7 +90,7 @@ function assertReadableAuditLogs(alerts: readonly Alert[], logs: readonly AuditL
   const truncated = logs.find(({ isTruncated = false }) => isTruncated);
   if (truncated !== undefined) {
     throw new QuorateError('file-invalid', `${truncated.name} cannot be decompressed: it is corrupt or truncated`, {
-      hint: 'Use another copy, or decompress the readable part into a file and pass that file.',
+      hint: 'Use another copy of the log, or decompress the readable part into a file and pass that file.',
     });
   }
   const isAlone = alerts.length === 0 && logs.every(({ isOfServer }) => isOfServer);

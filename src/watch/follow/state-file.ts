@@ -32,7 +32,7 @@ export async function readWatchState(file: string): Promise<State | undefined> {
   const read = v.safeParse(schema, stored);
   if (read.success) return read.output;
   throw new QuorateError('file-invalid', `${file} is corrupt, or is not a quorate watch state file`, {
-    hint: 'Move the file away to restart at the end of the logs. Check the earlier entries with quorate watch --once.',
+    hint: 'Move the state file away to restart at the end of the logs. Check the earlier entries with quorate watch --once.',
   });
 }
 

@@ -64,7 +64,7 @@ export class WatchMetrics implements WatchRule {
       {
         name: 'quorate_watch_alerts_total',
         type: 'counter',
-        help: 'Alerts since the start, by rule and severity.',
+        help: 'Alerts since quorate watch started, by rule and severity.',
         samples: [...this.#told.values()].map(({ rule, severity, count }) => ({
           labels: { rule, severity },
           value: count,
@@ -82,13 +82,13 @@ export class WatchMetrics implements WatchRule {
       {
         name: 'quorate_watch_entries_total',
         type: 'counter',
-        help: 'Audit entries evaluated since the start.',
+        help: 'Audit entries evaluated since quorate watch started.',
         samples: [{ value: this.#entries }],
       },
       {
         name: 'quorate_watch_last_entry_timestamp_seconds',
         type: 'gauge',
-        help: 'Unix time of the newest audit entry, or of the start if there is none yet.',
+        help: 'Unix time of the newest audit entry, or of the process start if there is none yet.',
         samples: [{ value: (this.#last ?? this.#start) / 1000 }],
       },
       {
@@ -100,13 +100,13 @@ export class WatchMetrics implements WatchRule {
       {
         name: 'quorate_watch_normal_limit',
         type: 'gauge',
-        help: 'Spike alert threshold in requests per ten minutes at the busiest hour, by kind and quantile of identities.',
+        help: 'Spike alert threshold in requests per ten minutes at the busiest hour, by request kind; quantiles are over all monitored identities.',
         samples: this.#normalLimits(),
       },
       {
         name: 'quorate_watch_next_key_expiry_timestamp_seconds',
         type: 'gauge',
-        help: 'Unix time at which the next API key expires.',
+        help: 'Unix time at which the next API key (AppRole secret ID or client certificate) expires.',
         samples: this.#keys.next === undefined ? [] : [{ value: this.#keys.next / 1000 }],
       },
     ];

@@ -15,7 +15,7 @@ const ADVICE: WatchRuleAlertTemplate = {
   rule: 'configuration',
   severity: 'warning',
   why: 'Policies, auth methods, roles, keys and plugins control access. An attacker who changes them can gain any access.',
-  next: 'Find out who made the change, and compare the server with the reviewed files.',
+  next: 'Find out who made the change, and compare the server with your reviewed configuration files.',
   quiet: 3600,
 };
 

@@ -113,14 +113,14 @@ export async function playBlindConfirmation(wallet: PlayedWallet): Promise<void>
   if (wallet.library === 'frost') {
     // No decision gets bad FROST shares committed. The nodes go back from a good epoch, to cover the restore anyway.
     await assertMixRefused(wallet, 'sets');
-    assertFailed(await wallet.on('north', 'confirm', decision), 'cannot confirm this epoch');
+    assertFailed(await wallet.on('north', 'confirm', decision), 'cannot confirm this key share epoch');
     await wallet.refresh();
   } else {
     await wallet.settle();
     await onAllNodes((node) => wallet.on(node, 'confirm', decision).then(assertDone));
     await wallet.settle();
     await assertCannotSign(wallet);
-    assertPrinted(await wallet.operator('status'), 'Ann confirmed epoch 2 on north without evidence');
+    assertPrinted(await wallet.operator('status'), 'Ann confirmed epoch 2 on north without a test signature');
   }
   await onAllNodes(async (node) => {
     assertFailed(await wallet.on(node, 'revert', ['--to', '1']), 'quorate shares restore --go-back');

@@ -78,8 +78,8 @@ export async function playSnapshot(wallet: PlayedWallet): Promise<void> {
   assert.equal((await wallet.status()).kept, undefined, 'epoch 1 is not retired');
   await restoreSnapshot();
   await assertCannotSign(wallet);
-  assertFailed(await wallet.operator('verify'), 'its encrypted share is missing from its store');
-  assertFailed(await wallet.boot('north').ended, 'The store was rolled back', 'quorate shares refresh');
+  assertFailed(await wallet.operator('verify'), 'its encrypted share is missing from its KV store');
+  assertFailed(await wallet.boot('north').ended, 'The KV store was rolled back', 'quorate shares refresh');
   await wallet.operator('refresh');
   await restoreLostShare(wallet, 2);
 }
@@ -94,7 +94,7 @@ export async function playSnapshotInRefresh(wallet: PlayedWallet): Promise<void>
   await restoreSnapshot();
   assertPrinted(await wallet.on('south', 'refresh'), 'acknowledged epoch 3');
   await assertCannotSign(wallet);
-  assertFailed(await wallet.boot('north').ended, 'The store was rolled back', 'quorate shares refresh');
+  assertFailed(await wallet.boot('north').ended, 'The KV store was rolled back', 'quorate shares refresh');
   await wallet.operator('refresh');
   await goBack(wallet, 2);
 }

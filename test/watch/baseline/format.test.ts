@@ -32,7 +32,7 @@ describe('what is normal, for people', () => {
       'approle (ci-deploy)              1 / 10    -             9 / 40   -',
       'userpass-eve\\u001b[2Jxxxxxxxx…   -         -             3 / 40   -',
     ]);
-    expect(formatBaselineOverview([])).toEqual([expect.stringContaining('No baseline yet')]);
+    expect(formatBaselineOverview([])).toEqual([expect.stringContaining('No usage baseline yet')]);
     const many = Array.from({ length: 30 }, (_, index) => ({ ...deploy, id: `e-${index}` }));
     expect(formatBaselineOverview(many).at(-1)).toBe('and 10 others: run quorate watch --explain NAME to see one');
   });

@@ -36,7 +36,7 @@ const DEFAULT_WAIT_SECONDS = 300;
 export const command = defineCommand({
   arguments: [
     { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
-    { name: 'COMMAND', optional: true, variadic: true, description: "with --exec: the node's program, after --" },
+    { name: 'COMMAND', optional: true, variadic: true, description: "with --exec: the MPC node's program, after --" },
   ],
   options: {
     ...nodeOptions,
@@ -55,7 +55,7 @@ export const command = defineCommand({
       value: 'DIR',
       description:
         "first write the node's TLS certificate to this folder; " +
-        '- passes it to the program with the shares, as "tls"',
+        'a dash (-) passes it to the program with the shares, as "tls"',
     },
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
     'first-boot': {
@@ -63,13 +63,13 @@ export const command = defineCommand({
     },
     'acknowledgements': {
       value: 'FILE',
-      description: "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
+      description: 'file from quorate shares status --export, for an MPC node that lost its local state',
     },
   },
   examples: [
     {
       command: 'quorate node boot treasury --node north --exec -- /usr/bin/mpc-node',
-      text: "start the node's program with its key share, as the systemd unit does",
+      text: "start the MPC node's program with its key share, as the systemd unit does",
     },
   ],
   async run(context, values, [name = '', ...program]) {
@@ -118,7 +118,7 @@ export const command = defineCommand({
       if (values.ready === true) await notifySystemdReady(context);
       const env = await context.programEnvironment();
       const { withCallerUmask } = await import('../../../core/programs/program-environment.ts');
-      if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the program was started');
+      if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the MPC program was started');
       withCallerUmask(context.env, () => execWithShares(found.program, args, bytes, found.folder, env));
     } finally {
       bytes.fill(0);
@@ -265,14 +265,14 @@ function report(
 ): void {
   const { commitment } = shares[0];
   const epochs = shares.map(({ epoch }) => epoch);
-  const line = `${node} is starting ${wallet} with epoch ${epochs.join(', then ')}`;
+  const line = `${node} is starting ${wallet} with key share epoch ${epochs.join(', then ')}`;
   if (exec) context.output.say(line);
   else {
     const acknowledged = unacknowledged === undefined;
     context.output.result({ wallet, node, epochs, commitment, acknowledged }, () => [line]);
   }
   if (commitment === 'unchecked')
-    context.output.say('the share was not checked against a commitment: quorate cannot verify its scheme');
+    context.output.say('the share was not checked against a public commitment: quorate cannot verify its scheme');
   if (unacknowledged !== undefined)
-    context.output.warn(`this node has not acknowledged its share of the epoch yet: ${unacknowledged.message}`);
+    context.output.warn(`this node has not acknowledged its current key share yet: ${unacknowledged.message}`);
 }

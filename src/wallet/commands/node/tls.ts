@@ -23,7 +23,7 @@ export const command = defineCommand({
   options: {
     ...nodeOptions,
     ...walletOptions,
-    root: { description: "create this node's root certificate, and show what to add to quorate.yaml" },
+    root: { description: "create this MPC node's TLS root certificate, and show what to add to quorate.yaml" },
     name: {
       value: 'HOST',
       repeat: true,
@@ -33,14 +33,14 @@ export const command = defineCommand({
       value: 'DIR',
       description:
         "write a new certificate, its key and the other nodes' root certificates to this folder; " +
-        '- writes them to standard output, as JSON',
+        'a dash (-) writes them to standard output, as JSON',
     },
     check: { description: 'check the pinned root certificates, and the files in --output; exit 5 on a problem' },
   },
   examples: [
     {
       command: 'quorate node tls treasury --node north --root',
-      text: 'create the root certificate; run once on each node',
+      text: 'create the TLS root certificate; run once on each MPC node',
     },
     {
       command: 'quorate node tls treasury --node north --output /run/quorate-tls',
@@ -52,7 +52,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate node tls treasury --check',
-      text: 'check that all root certificates are pinned, and show when they expire',
+      text: "check that quorate.yaml has every node's root certificate, and show when they expire",
     },
   ],
   async run(context, values, [name = '']) {
@@ -183,7 +183,7 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
     const known = { node, names, expires: expires.toISOString() };
     const soon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
-    return soon ? { ...known, fault: `its root certificate expires at ${known.expires}: create a new one` } : known;
+    return soon ? { ...known, fault: `its root certificate expires at ${known.expires}: create a new root with quorate node tls --root` } : known;
   } catch (error) {
     if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
     throw error;

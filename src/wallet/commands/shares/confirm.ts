@@ -24,14 +24,14 @@ const options = {
   'signature': {
     value: 'HEX',
     description:
-      "test signature (Ed25519, ECDSA or BIP 340) of the challenge from node boot, created with this node's share",
+      'test signature (Ed25519, ECDSA or BIP 340) of the challenge that quorate node boot passes to the MPC program',
   },
   'without-evidence': {
-    description: 'retire earlier epochs without a test signature; requires --epoch, --as and --reason',
+    description: 'retire the old key shares without a test signature; requires --epoch, --as and --reason',
   },
-  'epoch': { value: 'N', description: 'epoch to confirm; must be the committed epoch' },
-  'as': { value: 'NAME', description: "with --without-evidence: your name, recorded in every node's store" },
-  'reason': { value: 'TEXT', description: "with --without-evidence: why you confirm, recorded in every node's store" },
+  'epoch': { value: 'N', description: 'key share version (epoch) to confirm; must be the current one' },
+  'as': { value: 'NAME', description: "with --without-evidence: your name, recorded in every node's KV store" },
+  'reason': { value: 'TEXT', description: "with --without-evidence: why you confirm, recorded in every node's KV store" },
   ...waitForEpochOption,
 } as const;
 
@@ -42,16 +42,16 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares confirm treasury --node north',
-      text: 'show whether this node has confirmed the committed epoch',
+      text: 'show whether this node has confirmed the current key share version (epoch)',
     },
     {
       command: 'quorate shares confirm treasury --node north --signature "$SIGNATURE" --wait 600',
-      text: 'verify the signature; the old shares are destroyed once all nodes confirm',
+      text: 'verify the test signature; the old shares are destroyed once all nodes confirm',
     },
     {
       command:
         'quorate shares confirm treasury --node north --epoch 2 --without-evidence --as Ann --reason "signed a BLS test"',
-      text: 'on every node: confirm a scheme whose signatures quorate cannot verify',
+      text: 'on every node: confirm new key shares whose signature type quorate cannot verify',
     },
   ],
   async run(context, values, [name = '']) {
@@ -66,7 +66,7 @@ export const command = defineCommand({
     const how =
       evidence.type === 'signature'
         ? `the ${evidence.algorithm} signature is valid`
-        : 'by manual decision, without evidence';
+        : 'by manual decision, without a test signature';
     const progress = await runShareRefreshUntilDone(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
@@ -83,7 +83,7 @@ function readOffered(values: OptionValues<typeof options>): TestSignatureOrManua
     const hex = normaliseHex(signature);
     if (hex !== undefined) return { signature: hex };
     throw new QuorateError('usage', '--signature takes a signature in hexadecimal', {
-      hint: 'If the new shares cannot sign, revert on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
+      hint: 'If the new key shares cannot sign, revert on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
     });
   }
   if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence cannot be combined');

@@ -30,7 +30,7 @@ export const command = defineCommand({
     as: { value: 'NAME', description: 'your custodian name; omit it to check the recorded backup drills' },
     key: {
       value: 'FILE',
-      description: 'your SSH key for signing the drill: a private key, or the public key of a key in ssh-agent',
+      description: 'your SSH key for signing the drill record: a private key, or the public key of a key in ssh-agent',
     },
   },
   examples: [
@@ -40,7 +40,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa',
-      text: 'exit 5 unless a threshold of custodians has completed a drill within a year',
+      text: 'exit 5 unless a threshold of custodians has completed a backup drill within a year',
     },
   ],
   async run(context, values, [path = '']) {
@@ -51,9 +51,9 @@ export const command = defineCommand({
     const config = (await context.config())?.wallets[name];
     if (config !== undefined) verifyBackupManifest(buildWalletFromConfig(name, config), signed);
     else if (values.as !== undefined) {
-      context.output.warn(`the manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
+      context.output.warn(`the backup manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
     } else {
-      throw new QuorateError('usage', `checking drills requires a quorate.yaml that defines the wallet ${name}`, {
+      throw new QuorateError('usage', `checking backup drills requires a quorate.yaml that defines the wallet ${name}`, {
         hint: "Specify quorate.yaml with --config: its signing keys authenticate the backup manifest and the custodians' keys.",
       });
     }
@@ -100,7 +100,7 @@ async function drill(
   context.output.result({ wallet, node, epoch, custodian: custodian.name, file: file ?? null }, () => [
     `${custodian.name} can decrypt their piece of ${node}'s backup, epoch ${epoch}`,
     ...(file === undefined
-      ? ['The drill was not recorded. Use --key to sign and record it.']
+      ? ['The backup drill was not recorded. Use --key to sign and record it.']
       : [
           "Copy this file and its .sig file to the backup's drills folder:",
           `  ${formatRelativePath(context.cwd, file)}`,
@@ -131,7 +131,7 @@ async function checkDrills(context: CommandContext, folder: string, signed: Sign
     ...invalid.map((file) => `not a validly signed drill record for this backup: ${JSON.stringify(file)}`),
     ...damaged,
     '',
-    `${count} of ${custodians.length} custodians completed a drill within a year; ${threshold} are required`,
+    `${count} of ${custodians.length} custodians completed a backup drill within a year; ${threshold} are required`,
   ]);
   return count >= threshold && invalid.length + damaged.length === 0 ? EXIT.done : EXIT.unverified;
 }

@@ -18,12 +18,12 @@ import { resolveNodeHome, nodeOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares enroll WALLET`: the node's signing key, in a file or a token, and what to pin. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'the wallet that this node will join' }],
+  arguments: [{ name: 'WALLET', description: 'the wallet that this MPC node will join' }],
   options: { home: nodeOptions.home, ...hsmTokenOptions, ...pinOptions },
   examples: [
     {
       command: 'quorate shares enroll treasury',
-      text: 'on the node: create its signing key, and print the public key for quorate.yaml',
+      text: 'on the MPC node: create its signing key, and print the public key for quorate.yaml',
     },
     {
       command: 'quorate shares enroll treasury --module /usr/lib/hsm.so --token node --pin-file pin',

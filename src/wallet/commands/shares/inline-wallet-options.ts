@@ -27,7 +27,7 @@ export const inlineWalletOptions = {
   'address': {
     value: 'URL',
     repeat: true,
-    description: "address of this node's server; repeat for each peer (BAO_ADDR, space-separated)",
+    description: "address of this node's Vault server; repeat for each peer (BAO_ADDR, space-separated)",
   },
   'ca': { value: 'FILE', description: "the server's CA certificate (BAO_CACERT)" },
   'pin': { value: 'SHA256', description: "SHA-256 fingerprint of the server's certificate" },

@@ -33,7 +33,7 @@ const options = {
     description:
       'secret sharing scheme; feldman-secp256k1 and feldman-ed25519 shares are verified against the commitment',
   },
-  'index': { value: 'INDEX', description: "the node's x-coordinate or party id, in decimal or 0x hexadecimal" },
+  'index': { value: 'INDEX', description: "the MPC node's x-coordinate or party id, in decimal or 0x hexadecimal" },
   'commitment': {
     value: 'HEX',
     repeat: true,
@@ -58,7 +58,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'mpc-keygen | quorate shares put treasury --node north --from-json --wait 600',
-      text: 'on each node: store a new share, while an operator runs quorate shares refresh',
+      text: 'on each MPC node: store a new key share, while an operator runs quorate shares refresh',
     },
     {
       command:
@@ -81,7 +81,7 @@ export const command = defineCommand({
         commitment === 'checked'
           ? 'it matches its commitment'
           : known.wallet.verifier?.readsShare === true
-            ? 'the verifier accepts it'
+            ? 'the verifier program accepts it'
             : 'its content was not verified';
       return await reportStagedEpoch(context, known, node, {
         epoch,
@@ -137,7 +137,7 @@ function merge(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
   const either = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
-    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON document`, {
+    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON input`, {
       hint: 'Nothing was stored.',
     });
   };

@@ -99,7 +99,7 @@ async function collectRefreshWarnings(
   ) {
     throw new QuorateError(
       'epoch-conflict',
-      `${wallet.name}: epoch ${staged} was abandoned, and its shares are not used`,
+      `${wallet.name}: the refresh to epoch ${staged} was abandoned, and its shares are not used`,
       {
         hint: 'Run the MPC protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
       },
@@ -177,8 +177,8 @@ export async function runRefreshSteps(
     if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
     const words = describeStep(step);
     if (steps.includes(words)) {
-      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but the update was not saved in its store`, {
-        hint: 'Check the policies for another client that writes to the store, and try again. Nothing is lost.',
+      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but the update was not saved in its KV store`, {
+        hint: 'Check the policies for another client that writes to the KV store, and try again. Nothing is lost.',
       });
     }
     steps.push(words);

@@ -34,35 +34,35 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...nodeCommandOptions,
-    wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to switch to the new epoch' },
+    wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to start using the new key shares' },
     next: {
-      description: 'for an operator, with --wait: wait for a new epoch, even if no node has stored a new share yet',
+      description: 'for an operator, with --wait: wait for the next share refresh, even if no node has stored a new share yet',
     },
     abandon: {
       value: 'EPOCH',
       description:
-        'with --node: abandon this epoch for all nodes, unless this node has signed it; for a committed epoch, abandon this ' +
+        'with --node: cancel the refresh to this key share version (epoch), unless this node has approved it; if it is committed, abandon this ' +
         "node's lost share",
     },
     republish: {
       description:
-        "with --node: publish this node's copy of the signed epoch commit record, if no node's KV store has it",
+        "with --node: republish this node's signed record of the last share refresh, if no node's KV store has it",
     },
   },
   examples: [
     {
       command: 'quorate shares refresh treasury --node north',
-      text: 'on a node: run its next share refresh steps (sign, back up, confirm, destroy old shares)',
+      text: 'on an MPC node: run its next refresh steps (approve, back up, confirm, destroy old shares)',
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: "as an operator: copy the nodes' signed epoch statements between their KV stores",
+      text: "as an operator: copy the nodes' signed refresh messages between their KV stores",
     },
   ],
   async run(context, values, [name = '']) {
     const until = parseWaitDeadline(values.wait);
     if ((values.abandon ?? values.republish) !== undefined && values.node === undefined) {
-      throw new QuorateError('usage', '--abandon and --republish must be run on a node, with --node');
+      throw new QuorateError('usage', '--abandon and --republish must be run on an MPC node, with --node');
     }
     if (values.next === true && (values.node !== undefined || values.wait === undefined)) {
       throw new QuorateError('usage', '--next requires --wait, and cannot be combined with --node');
@@ -74,7 +74,7 @@ export const command = defineCommand({
     const node = await loadMpcNodeAndLogIn(context, known, values);
     const done: string[] = [];
     if (values.republish === true) {
-      context.output.say(`republished the commit record of epoch ${await republishCommitRecord(known.wallet, node)}`);
+      context.output.say(`republished the commit record of key share epoch ${await republishCommitRecord(known.wallet, node)}`);
     }
     if (values.abandon !== undefined) {
       const epoch = parseIntegerOption(values.abandon, '--abandon');
@@ -109,7 +109,7 @@ async function copyStatements(
     if (isDone || Date.now() >= until) {
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
       reportWalletStatus(context, known, copied, shared, { carried: gathered.carried });
-      if (status.committed < wanted) context.output.warn(`no new epoch was committed before --wait expired`);
+      if (status.committed < wanted) context.output.warn(`no new key shares were committed before --wait expired`);
       if (gathered.faults.size > 0) return exitStatusForStoreErrors([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }

@@ -20,12 +20,12 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...walletOptions,
-    'node': { value: 'NAME', description: 'the node whose signing key is lost or stolen' },
+    'node': { value: 'NAME', description: 'the MPC node whose signing key is lost or stolen' },
     'key': { value: 'PUBLIC-KEY', description: "the node's new public key, as printed by quorate shares enroll" },
     'last-epoch': {
       value: 'N',
       description:
-        'last share epoch for which the old signing key is valid (default: the last epoch it signed in any store)',
+        'last key share version (epoch) for which the old signing key is valid (default: the last one it signed)',
     },
     'yes': { description: 'change quorate.yaml without asking' },
   },
@@ -55,7 +55,7 @@ export const command = defineCommand({
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
-          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s epoch statements`,
+          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s share refresh messages`,
           {
             hint: "Restore the old key from the file's history or from another node, and run this command again.",
           },
@@ -87,7 +87,7 @@ export const command = defineCommand({
     );
     await rewriteFile(config.file, text);
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
-      `${node} has a new key in quorate.yaml. The old key is valid up to epoch ${lastEpoch}.`,
+      `${node} has a new key in quorate.yaml. The old key is valid up to key share epoch ${lastEpoch}.`,
       ...nextSteps(known, node).flatMap(([text, command], at) => [
         ...wrapWithHangingIndent(`  ${at + 1}. `, text),
         ...(command === undefined ? [] : [`       ${command}`]),
@@ -107,7 +107,7 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   for (const [other, { message }] of faults) {
     if (other === node) continue;
     throw new QuorateError('server-unreachable', `cannot read ${other}'s store: ${message}`, {
-      hint: "That store is needed to find the epochs that the old key signed. If it is lost too, set --last-epoch to the last backup's epoch.",
+      hint: "That KV store is needed to find the key share versions (epochs) that the old key signed. If it is lost too, set --last-epoch to the last backup's epoch.",
     });
   }
   const last = Math.max(
@@ -117,9 +117,9 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   if (last > 0) return last;
   throw new QuorateError(
     'epoch-uncommitted',
-    `no KV store has an epoch statement signed with ${node}'s current signing key`,
+    `no KV store has a share refresh message signed with ${node}'s current signing key`,
     {
-      hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
+      hint: "If the KV stores are new, set --last-epoch to the last backup's key share version (epoch). For a wallet without shares, set it to 0.",
     },
   );
 }

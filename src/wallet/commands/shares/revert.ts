@@ -12,20 +12,20 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...nodeCommandOptions,
-    to: { value: 'EPOCH', description: 'earlier epoch whose shares all nodes revert to' },
+    to: { value: 'EPOCH', description: 'earlier key share version (epoch) that all nodes revert to' },
     ...epochOption,
     ...waitForEpochOption,
   },
   examples: [
     {
       command: 'quorate shares revert treasury --node north --to 1 --wait 600',
-      text: 'on every node: revert to epoch 1, while an operator runs quorate shares refresh --next --wait',
+      text: 'on every node: revert to key share version 1, while an operator runs quorate shares refresh --next --wait',
     },
   ],
   async run(context, values, [name = '']) {
     if (values.to === undefined) {
       throw new QuorateError('usage', '--to is missing', {
-        hint: 'Run quorate shares status to see which epochs are still kept.',
+        hint: 'Run quorate shares status to see which key share versions (epochs) are still kept.',
       });
     }
     const [to, next] = [parseIntegerOption(values.to, '--to'), parseEpoch(values.epoch)];

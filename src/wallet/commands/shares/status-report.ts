@@ -88,7 +88,7 @@ function stateLines({ output: { paint } }: CommandContext, status: WalletStatus)
       .filter(({ contradicted }) => contradicted.length > 0)
       .map(
         ({ node, contradicted }) =>
-          `${node} signed contradictory statements about epoch ${contradicted.join(' ')}: run quorate shares verify`,
+          `${node} signed contradictory statements about key share epoch ${contradicted.join(' ')}: run quorate shares verify`,
       ),
     ...status.advice.flatMap(({ severity, text }) =>
       wrapWithHangingIndent(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),

@@ -19,7 +19,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares status treasury',
-      text: "show each node's epoch; exit 2 if a store is unreachable, 3 if it is sealed",
+      text: "show each node's key share version; exit 2 if a KV store is unreachable, 3 if it is sealed",
     },
   ],
   async run(context, values, [name = '']) {
@@ -32,7 +32,7 @@ export const command = defineCommand({
       const away = [...gathered.faults.keys()];
       if (away.length > 0) {
         context.output.warn(
-          `the export lacks the store of ${away.join(', ')}: a node can boot from it only if it has the stores of all other nodes`,
+          `the exported status file lacks the KV store of ${away.join(', ')}: a node can boot from it only if it has the KV stores of all other nodes`,
         );
       }
     }

@@ -52,7 +52,7 @@ async function checkShare(wallet: Wallet, node: MpcNode, current: EpochState): P
   const check = await verifyStoredShare(wallet, node, current);
   const words = {
     commitment: 'matches its commitment',
-    verifier: 'the verifier accepts it',
+    verifier: 'the verifier program accepts it',
     none: 'its content was not verified',
   };
   return [{ verdict: 'good', text: `its share was decrypted, and ${words[check ?? 'none']}` }];
@@ -80,13 +80,13 @@ async function checkBackups(
     const good = found.find((one) => 'backup' in one);
     const problem =
       found.find((one) => 'problem' in one)?.problem ??
-      `${folder} has no backup of this epoch for the custodians in quorate.yaml`;
+      `${folder} has no backup of the current key share for the custodians in quorate.yaml`;
     const where = offDisk ? '' : ", but is on the same file system as the node's keys";
     findings.push(
       good === undefined
         ? {
             verdict: 'wrong',
-            text: `${problem}. Run quorate shares backup to rewrite it while the share is still readable`,
+            text: `${problem}. Run quorate shares backup to rewrite the backup while the share is still readable`,
           }
         : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
     );

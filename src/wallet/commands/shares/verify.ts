@@ -48,7 +48,7 @@ export const command = defineCommand({
       const stores = await Promise.all(reached.map(readStoreContents));
       const findings = await verifyWallet(known.wallet, stores, createCommitmentChecker(context, known.wallet));
       const exit = report(context, known, findings, shared, stores);
-      context.output.say(`No share was decrypted. On each node, run: quorate shares verify ${name} --node NODE`);
+      context.output.say(`No share was decrypted. On each MPC node, run: quorate shares verify ${name} --node NODE`);
       return exit;
     }
     const known = await resolveNodeWallet(context, name, values);

@@ -180,7 +180,7 @@ describe('key shares of two nodes on two clusters', () => {
     const versions = [at((await ask('GET', 'metadata')).body, 'data', 'current_version')];
     await ask('DELETE', 'data');
     const lost = await step('north');
-    expect([lost.status, lost.stderr]).toEqual([5, expect.stringContaining('no share in the store for epoch 4')]);
+    expect([lost.status, lost.stderr]).toEqual([5, expect.stringContaining('no share in its KV store for epoch 4')]);
     await ask('POST', 'undelete', { versions });
     expect((await step('north')).status).toBe(0);
   });

@@ -105,7 +105,7 @@ describe('the leftovers of shares setup', () => {
     await north.write(policy, { policy: 'path "mpc/data/treasury/statements" { capabilities = ["read"] }' });
     const { removed, warnings } = await converge();
     expect(removed).toEqual([]);
-    expect(warnings).toContain(`${role} grants ${POLICY}`);
+    expect(warnings).toContain(`${role} grants the policy ${POLICY}`);
     expect(warnings).toContain('quorate-shares-treasury-reader');
     for (const path of [role, policy]) await north.delete(path);
   });

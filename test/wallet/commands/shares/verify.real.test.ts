@@ -69,7 +69,7 @@ describe('with the logins and policies that setup makes', () => {
     await put({ envelopes: [] }, 0);
     const robbed = await verify();
     expect(robbed.status).toBe(5);
-    expect(texts(robbed.value)).toContainEqual('wrong south its encrypted share is missing from its store');
+    expect(texts(robbed.value)).toContainEqual('wrong south its encrypted share is missing from its KV store');
     await put(at(kept.body, 'data', 'data'), 1);
     expect((await verify()).status).toBe(0);
   });
@@ -128,7 +128,7 @@ describe('with the logins and policies that setup makes', () => {
     await write([...statements, forged[0]], 0);
     const found = await verify();
     expect(found.status).toBe(5);
-    expect(texts(found.value)).toContainEqual(expect.stringContaining('wrong north 1 epoch statement in its store'));
+    expect(texts(found.value)).toContainEqual(expect.stringContaining('wrong north 1 refresh message in its KV store'));
     const boot = await shared().run([
       ...['node', 'boot', 'treasury', ...asNode(shared().folder, node), '--exec', '--', '/bin/true'],
     ]);
