@@ -75,7 +75,10 @@ const deferChange =
   async (signal) => {
     const resource = (await resources())?.find((one) => one.path === path);
     if (resource === undefined)
-      throw new QuorateError('server-response', `cannot configure ${path}: the CA certificate that it must trust was not found`);
+      throw new QuorateError(
+        'server-response',
+        `cannot configure ${path}: the CA certificate that it must trust was not found`,
+      );
     const change = await diffResource(session, resource, signal);
     await applyResourceChanges(session, [change], { signal, onDone: () => undefined });
   };

@@ -60,7 +60,10 @@ const refuse = v.strictObject({
         only: codes,
         not: codes,
       }),
-      v.check(({ only, not }) => (only === undefined) !== (not === undefined), 'set either "only" (allowed countries) or "not" (blocked countries)'),
+      v.check(
+        ({ only, not }) => (only === undefined) !== (not === undefined),
+        'set either "only" (allowed countries) or "not" (blocked countries)',
+      ),
     ),
   ),
 });

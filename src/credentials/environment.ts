@@ -41,5 +41,8 @@ function assertFitsVariable(name: string, value: string): void {
     bytes > MAX_VARIABLE_BYTES
       ? `the variable ${name} would have ${bytes} bytes, and the limit is ${MAX_VARIABLE_BYTES}`
       : `the value of ${name} contains a NUL byte, which a variable cannot hold`;
-  throw new QuorateError('program-missing', message, { hint: 'Pass the value in a file, with --kv-file or as=file.', exit: 126 });
+  throw new QuorateError('program-missing', message, {
+    hint: 'Pass the value in a file, with --kv-file or as=file.',
+    exit: 126,
+  });
 }

@@ -153,7 +153,11 @@ export async function issueIdempotently<T>(
     }
     if (isStored) return credential;
   }
-  throw new QuorateError('idempotency-busy', 'cannot get a credential: other jobs keep using the same idempotency key', {
-    hint: 'Give each job a unique idempotency key, for example by appending its matrix index.',
-  });
+  throw new QuorateError(
+    'idempotency-busy',
+    'cannot get a credential: other jobs keep using the same idempotency key',
+    {
+      hint: 'Give each job a unique idempotency key, for example by appending its matrix index.',
+    },
+  );
 }

@@ -101,9 +101,13 @@ export function parseDatabaseAddress(text: string): DatabaseAddress {
     PROTECTIONS.find((one) => !NOT_ASKED.includes(url.searchParams.get(one) ?? '')) ??
     CHOOSING.find((one) => !NOT_CHOOSING.includes(url.searchParams.get(one) ?? ''));
   if (ignored !== undefined) {
-    throw new QuorateError('database-target-unknown', `--target contains ${ignored}, which quorate does not pass on to the program`, {
-      hint: "Remove the parameter from --target and set it in the program's environment: PGSSLCERT and PGSSLKEY for a client certificate (quorate also reads them), or ~/.my.cnf for MySQL.",
-    });
+    throw new QuorateError(
+      'database-target-unknown',
+      `--target contains ${ignored}, which quorate does not pass on to the program`,
+      {
+        hint: "Remove the parameter from --target and set it in the program's environment: PGSSLCERT and PGSSLKEY for a client certificate (quorate also reads them), or ~/.my.cnf for MySQL.",
+      },
+    );
   }
   return fromUrl(url, engine);
 }

@@ -96,9 +96,10 @@ export const explainDatabaseRenewalError: RenewalErrorMapper = (reply, id) => {
 const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's words, where a role takes its rights from a group that is not there. */
 const NO_GROUP = /\(SQLSTATE 42704\)/;
-const GROUP = "Create the database group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
+const GROUP =
+  "Create the database group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
 const ACCOUNT_REFUSED =
-  "Nothing was issued. The database rejects the account that Vault connects with. Check that the account exists, with the password in admin-password-file; quorate db setup FILE --new-password sends that password to Vault.";
+  'Nothing was issued. The database rejects the account that Vault connects with. Check that the account exists, with the password in admin-password-file; quorate db setup FILE --new-password sends that password to Vault.';
 
 /** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;

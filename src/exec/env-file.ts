@@ -103,7 +103,8 @@ function parseUnquoted(rest: string): Omit<ParsedValue, 'end'> {
   if (isSpace(before.at(-1)) && !isInsideQuotes) return { value };
   return {
     value,
-    warning: 'an unquoted # starts a comment and truncates the value. Quote the value, or put a space before the comment.',
+    warning:
+      'an unquoted # starts a comment and truncates the value. Quote the value, or put a space before the comment.',
   };
 }
 

@@ -242,7 +242,9 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
     if (flags.decrypt !== true) faults.push(unfit('the key is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
-      faults.push(keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"));
+      faults.push(
+        keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"),
+      );
     if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfit(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
       faults.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));

@@ -61,7 +61,9 @@ export async function rehearseCeremony(
     : undefined;
   let stanzas: SealMigrationStanzas | undefined;
   if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
-    say("Using a transit seal in place of each auto-unseal seal in the ceremony script: your seal stanzas are not tested");
+    say(
+      'Using a transit seal in place of each auto-unseal seal in the ceremony script: your seal stanzas are not tested',
+    );
     stanzas = migrationStanzas(script as MigrateSealScript, keyService);
   }
   const [first] = stage.holders;

@@ -109,6 +109,9 @@ export async function storeSecretFields(
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
     if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;
-    throw new QuorateError('outcome-unknown', `it is not known whether the new secret value is stored: ${error.message}`);
+    throw new QuorateError(
+      'outcome-unknown',
+      `it is not known whether the new secret value is stored: ${error.message}`,
+    );
   }
 }

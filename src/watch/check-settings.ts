@@ -18,7 +18,10 @@ const NEVER_LOGGED: readonly (readonly [path: RegExp, reason: string])[] = [
   [/\{\{/, 'policy templates are not expanded here; use +'],
   [/\{[^/]*,[^/]*\}/, 'braces in a path are not expanded; list each path'],
   [/\/data\/$/, 'paths match exactly; add * to match a prefix'],
-  [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not write requests for this path to the audit log'],
+  [
+    /^\/?sys\/(?:health|seal-status|leader|init|unseal)$/,
+    'the servers do not write requests for this path to the audit log',
+  ],
 ];
 
 function findPathProblem(path: string, operations: readonly string[] | undefined): string | undefined {
@@ -62,5 +65,9 @@ function findExceptionProblems(exception: WatchException, own: readonly string[]
       : [];
   });
   const isEmpty = since !== undefined && Date.parse(since) >= Date.parse(until);
-  return [...ruleProblems, ...findPathProblems(path, operation), ...(isEmpty ? ['has an until time that is not after its since time'] : [])];
+  return [
+    ...ruleProblems,
+    ...findPathProblems(path, operation),
+    ...(isEmpty ? ['has an until time that is not after its since time'] : []),
+  ];
 }

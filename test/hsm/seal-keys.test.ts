@@ -43,7 +43,10 @@ it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
 });
 
 it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
-  [{ alwaysSensitive: false }, "warning: the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false): copies may exist"],
+  [
+    { alwaysSensitive: false },
+    "warning: the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false): copies may exist",
+  ],
   [{ neverExtractable: false }, 'warning: the key was extractable in the past: copies may exist'],
   [
     { local: false },

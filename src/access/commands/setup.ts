@@ -31,7 +31,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate access setup build.yaml', text: 'shows the planned changes, asks for confirmation, and applies them' },
+    {
+      command: 'quorate access setup build.yaml',
+      text: 'shows the planned changes, asks for confirmation, and applies them',
+    },
     {
       command: 'quorate access setup build.yaml --check',
       text: 'for a nightly job: exit 5 if the server has drifted from the file',

@@ -154,7 +154,12 @@ async function createTestToken(
     return accessor;
   }
   tokens.refused();
-  throw toResponseError('the server', `POST ${path}`, reply, "Log in as a Vault administrator to compare the role's capabilities with the setup file.");
+  throw toResponseError(
+    'the server',
+    `POST ${path}`,
+    reply,
+    "Log in as a Vault administrator to compare the role's capabilities with the setup file.",
+  );
 }
 
 /** The key goes first: a login that is still under way then fails. */

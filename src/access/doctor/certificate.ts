@@ -95,7 +95,9 @@ async function checkCaCertificate(
     signed.length > 0 ? signed.some((one) => one.fingerprint256 === live.fingerprint256) : name === wanted.name;
   if (!isOwn) {
     const text = `${mount} signs with a different CA than the setup file specifies: ${String(name)}`;
-    return [errorFinding('authority', text, 'Run quorate access setup to compare the CA on the server with the setup file.')];
+    return [
+      errorFinding('authority', text, 'Run quorate access setup to compare the CA on the server with the setup file.'),
+    ];
   }
   const left = (live.validToDate.getTime() - Date.now()) / 1000;
   const until = `the CA certificate expires in ${formatDuration(left)}`;

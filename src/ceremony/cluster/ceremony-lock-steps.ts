@@ -163,7 +163,10 @@ export async function releaseAndRecordLock(
     return undefined;
   });
   if (freed === undefined)
-    await run.record({ event: 'note', text: 'there is no ceremony lock to release: the lock check was overridden with --accept' });
+    await run.record({
+      event: 'note',
+      text: 'there is no ceremony lock to release: the lock check was overridden with --accept',
+    });
   else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
 }
 

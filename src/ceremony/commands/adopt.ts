@@ -54,7 +54,8 @@ export const command = defineCommand({
     },
     'audit-file': {
       value: 'PATH',
-      description: 'the log path for a new file audit device, if the cluster has none; --yes alone enables no audit device',
+      description:
+        'the log path for a new file audit device, if the cluster has none; --yes alone enables no audit device',
     },
     ...remoteCustodiansOption,
     'check': { description: 'change nothing; exit 5 if anything is missing' },

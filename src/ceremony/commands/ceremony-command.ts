@@ -54,9 +54,13 @@ export async function runCeremonyCommand(
   const path = script.file === undefined ? undefined : resolve(context.cwd, script.file);
   const reviewed = path === undefined ? undefined : await loadCeremonyScript(await readTextFile(path), path);
   if (reviewed !== undefined && reviewed.kind.name !== verb) {
-    throw new QuorateError('usage', `the ceremony script is of the wrong kind for this command: ${reviewed.kind.name}`, {
-      hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
-    });
+    throw new QuorateError(
+      'usage',
+      `the ceremony script is of the wrong kind for this command: ${reviewed.kind.name}`,
+      {
+        hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
+      },
+    );
   }
   if (reviewed !== undefined && values.as !== undefined) {
     throw new QuorateError('usage', '--as cannot be used with a ceremony script', {
@@ -68,7 +72,10 @@ export async function runCeremonyCommand(
     Object.keys(choice).length > 0 || reviewed === undefined ? choice : { cluster: reviewed.script.cluster };
   const cluster = await context.cluster(named);
   if (reviewed !== undefined && reviewed.script.cluster !== cluster.name) {
-    throw new QuorateError('usage', `the ceremony script is for the cluster ${reviewed.script.cluster}, not for ${cluster.name}`);
+    throw new QuorateError(
+      'usage',
+      `the ceremony script is for the cluster ${reviewed.script.cluster}, not for ${cluster.name}`,
+    );
   }
   const name = `quorate ${verb}`;
   const place = formatClusterOrNamespaceName(cluster.name, cluster.namespace);

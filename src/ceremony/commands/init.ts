@@ -76,7 +76,10 @@ export const command = defineCommand({
     const loaded = await loadCeremonyScript(script, file ?? 'quorate init');
     const named = values.cluster ?? loaded.script.cluster;
     if (named !== loaded.script.cluster) {
-      throw new QuorateError('usage', `the ceremony script is for the cluster ${loaded.script.cluster}, not for ${named}`);
+      throw new QuorateError(
+        'usage',
+        `the ceremony script is for the cluster ${loaded.script.cluster}, not for ${named}`,
+      );
     }
     const cluster = await context.cluster({ ...choice, cluster: named });
     const scriptFolder = file === undefined ? context.cwd : dirname(resolve(context.cwd, file));

@@ -6,7 +6,9 @@ import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-co
 
 /** `quorate migrate-seal`: another seal, peer by peer. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script; otherwise use --from and --to' }],
+  arguments: [
+    { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script; otherwise use --from and --to' },
+  ],
   options: {
     'from': { value: 'TYPE', description: 'the current seal type, as shown by quorate status, such as shamir' },
     'to': { value: 'TYPE', description: 'the new seal type, as named in its stanza, such as quorate-kms' },

@@ -10,7 +10,10 @@ export const command = defineCommand({
   options: {
     record: { value: 'FOLDER', description: 'the ceremony folder of the failed rotation' },
     snapshot: { value: 'FILE', description: 'the snapshot saved before the rotation, if it was moved' },
-    roster: { value: 'FILE', description: 'the custodian roster that lists the old shares (default: from quorate.yaml)' },
+    roster: {
+      value: 'FILE',
+      description: 'the custodian roster that lists the old shares (default: from quorate.yaml)',
+    },
     on: { value: 'PEER', description: 'the peer to restore on, with an empty data folder (default: the first)' },
     ...clusterWideCeremonyOptions,
   },

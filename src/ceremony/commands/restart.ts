@@ -24,7 +24,10 @@ export const command = defineCommand({
       command: `quorate restart --restart-command 'kubectl delete pod "$QUORATE_PEER"'`,
       text: 'restarts pods, standbys first',
     },
-    { command: 'quorate restart --to-version 2.0.1', text: 'restarts the peers for an upgrade; saves a snapshot first' },
+    {
+      command: 'quorate restart --to-version 2.0.1',
+      text: 'restarts the peers for an upgrade; saves a snapshot first',
+    },
     { command: 'quorate restart ceremonies/restart.yaml', text: 'from a reviewed script' },
   ],
   run(context, values, [file]) {
@@ -38,9 +41,13 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--timeout takes a number of seconds');
     }
     if (file !== undefined && Object.values(flags).some((value) => value !== undefined)) {
-      throw new QuorateError('usage', 'restart takes its settings from a ceremony script or from options, not from both', {
-        hint: 'Put the setting in the ceremony script, so that it is reviewed.',
-      });
+      throw new QuorateError(
+        'usage',
+        'restart takes its settings from a ceremony script or from options, not from both',
+        {
+          hint: 'Put the setting in the ceremony script, so that it is reviewed.',
+        },
+      );
     }
     return runCeremonyCommand(context, 'restart', values, {
       file,

@@ -21,10 +21,13 @@ export const command = defineCommand({
     ...nodeOptions,
     'backup': { value: 'DIR', description: 'backup folder to restore from' },
     'trial': { description: 'decrypt and verify the backup, but store nothing' },
-    'go-back': { description: "restore an earlier key share version (epoch); all the wallet's MPC nodes must revert to it" },
+    'go-back': {
+      description: "restore an earlier key share version (epoch); all the wallet's MPC nodes must revert to it",
+    },
     'share-file': {
       ...shareInputOptions['share-file'],
-      description: "a custodian's encrypted part of the passphrase that decrypts the backup, from the pieces folder; repeat for each",
+      description:
+        "a custodian's encrypted part of the passphrase that decrypts the backup, from the pieces folder; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
     ...remoteExchangeFolderOption,

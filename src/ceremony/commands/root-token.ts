@@ -13,7 +13,9 @@ export const command = defineCommand({
       value: 'FILE',
       description: 'a YAML list of actions to run with the root token, like `plan` in a ceremony script',
     },
-    'unlisted-share': { description: 'ask for a typed confirmation to accept a share that is not in the custodian roster' },
+    'unlisted-share': {
+      description: 'ask for a typed confirmation to accept a share that is not in the custodian roster',
+    },
   },
   examples: [
     {

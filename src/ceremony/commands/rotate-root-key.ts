@@ -19,7 +19,10 @@ export const command = defineCommand({
         'quorate rotate-root-key --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
       text: 'generates the ceremony script from the options, and saves it in the record',
     },
-    { command: 'quorate rotate-root-key --auto-unseal', text: 'for an auto-unseal cluster; a restart verifies the new root key' },
+    {
+      command: 'quorate rotate-root-key --auto-unseal',
+      text: 'for an auto-unseal cluster; a restart verifies the new root key',
+    },
   ],
   run: (context, values, [file]) => runRotationCommand(context, 'rotate-root-key', values, file),
 });

@@ -39,9 +39,13 @@ export async function runRotationCommand(
     });
   }
   if (people.length === 0 || threshold === undefined || !/^\d{1,3}$/.test(threshold)) {
-    throw new QuorateError('usage', `without a ceremony script, ${verb} needs --custodian (one per share) and --threshold N`, {
-      hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
-    });
+    throw new QuorateError(
+      'usage',
+      `without a ceremony script, ${verb} needs --custodian (one per share) and --threshold N`,
+      {
+        hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
+      },
+    );
   }
   const custodians = await Promise.all(people.map((one) => parseNameAndKeyFileOption(context, one)));
   return runCeremonyCommand(context, verb, values, {

@@ -12,7 +12,10 @@ export const command = defineCommand({
   },
   examples: [
     { command: 'quorate seal', text: "checks the custodians' shares without sending them, then seals every peer" },
-    { command: 'quorate seal --without-quorum', text: 'in an emergency; the ceremony record notes that no shares were checked' },
+    {
+      command: 'quorate seal --without-quorum',
+      text: 'in an emergency; the ceremony record notes that no shares were checked',
+    },
     {
       command: 'quorate seal --accept idle --reason "intruder on peer 3"',
       text: 'seals even if a key operation is in progress, or a peer is unreachable',

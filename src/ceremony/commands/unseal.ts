@@ -33,7 +33,9 @@ export const command = defineCommand({
     ...clusterOptions,
     ...namespaceOption,
     ...shareInputOptions,
-    'unlisted-share': { description: 'ask for a typed confirmation to accept a share that is not in the custodian roster' },
+    'unlisted-share': {
+      description: 'ask for a typed confirmation to accept a share that is not in the custodian roster',
+    },
     'reset': { description: 'discard the shares submitted earlier, and start again' },
     'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptFailedCheckOptions,

@@ -35,7 +35,9 @@ function validatePgpKeys(script: InitScript): string[] {
   }
   return [
     ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
-    ...(script['root-token'] === undefined && script.namespace === undefined ? ['root-token in the ceremony script has no OpenPGP key to encrypt the initial root token to'] : []),
+    ...(script['root-token'] === undefined && script.namespace === undefined
+      ? ['root-token in the ceremony script has no OpenPGP key to encrypt the initial root token to']
+      : []),
   ];
 }
 

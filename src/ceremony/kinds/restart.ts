@@ -35,7 +35,8 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
     const restarts: readonly CeremonyStep[] = [
       {
         id: 'prove',
-        title: 'enter the shares once and have the server verify them (a drill); with auto-unseal, test the seal instead',
+        title:
+          'enter the shares once and have the server verify them (a drill); with auto-unseal, test the seal instead',
         who: 'custodians',
         done: hasRestartBegun,
         run: (run) => rolling.proveUnseal(run),

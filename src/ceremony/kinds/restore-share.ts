@@ -127,7 +127,11 @@ function epochFindings(
   if (epoch < committed) {
     const fix = `Use the backup of key share version (epoch) ${committed}. If there is none, all MPC nodes must revert: use --go-back.`;
     return [
-      failedCheck('epoch', `this backup is from key share epoch ${epoch}, but the MPC nodes have committed epoch ${committed}`, fix),
+      failedCheck(
+        'epoch',
+        `this backup is from key share epoch ${epoch}, but the MPC nodes have committed epoch ${committed}`,
+        fix,
+      ),
     ];
   }
   const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every MPC node's KV store is lost, override this check with --accept.`;
@@ -144,7 +148,11 @@ function epochFindings(
 
 /** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
 function openStep(script: RestoreShareScript): CeremonyStep {
-  const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next key share version (epoch)' : 'stored again';
+  const end = script.trial
+    ? 'checked'
+    : script['go-back']
+      ? 'staged as the next key share version (epoch)'
+      : 'stored again';
   return {
     id: 'open',
     title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,

@@ -162,7 +162,9 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
     ...describeShares(run, choice),
     ...(safety === undefined
       ? []
-      : [`To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safety}`]),
+      : [
+          `To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safety}`,
+        ]),
     ...(script.join ? [] : ['The other peers must start with empty data folders, and join. See docs/recovery.md.']),
   ];
 }

@@ -101,14 +101,20 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
 
   steps: (script): readonly CeremonyStep[] => [
     needingLogin(acquireLockStep, (run) =>
-      recordAndShowNote(run, 'This ceremony started without a token, so it takes the ceremony lock later, with the new root token.'),
+      recordAndShowNote(
+        run,
+        'This ceremony started without a token, so it takes the ceremony lock later, with the new root token.',
+      ),
     ),
     needingLogin(withLockReleaseOnError(countStep()), recordServerTime),
     withLockReleaseOnError(planStep(script)),
     withLockReleaseOnError(useStep(script), leftNothing),
     needingLogin(withLockReleaseOnError(compareStep(), leftNothing), closeWithoutLogin),
     needingLogin(releaseLockStep, (run) =>
-      recordAndShowNote(run, 'This ceremony started without a token, so it held the ceremony lock only while the new root token was valid.'),
+      recordAndShowNote(
+        run,
+        'This ceremony started without a token, so it held the ceremony lock only while the new root token was valid.',
+      ),
     ),
   ],
 };

@@ -41,7 +41,10 @@ export async function applyScriptApiWrites(
   for (const { path, data } of writes) {
     const before = await findDifferingFields(session, path, data);
     if (before === 'none') {
-      await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the ceremony script` });
+      await run.record({
+        event: 'note',
+        text: `POST ${path}: skipped, the server already matches the ceremony script`,
+      });
       continue;
     }
     if (before !== 'unreadable' && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;

@@ -39,7 +39,7 @@ export function formatFailedFindings(failed: readonly PreflightFinding[]): reado
   if (failed.length === 0) return [];
   return [
     ...failed.map(formatFinding),
-    "The ceremony continues unless a step depends on these checks. If the files that the ceremony script refers to have moved, use --script-folder.",
+    'The ceremony continues unless a step depends on these checks. If the files that the ceremony script refers to have moved, use --script-folder.',
   ];
 }
 

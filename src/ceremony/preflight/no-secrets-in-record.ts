@@ -28,7 +28,11 @@ export function assertNoSecretsInRecordedSettings(
 }
 
 function refused(what: string): QuorateError {
-  return new QuorateError('usage', `${what} cannot be written to the ceremony record: it looks like a share or a token, or is too long`, {
-    hint: 'Nothing was changed. Change that value; if it is a share or a token, treat it as compromised.',
-  });
+  return new QuorateError(
+    'usage',
+    `${what} cannot be written to the ceremony record: it looks like a share or a token, or is too long`,
+    {
+      hint: 'Nothing was changed. Change that value; if it is a share or a token, treat it as compromised.',
+    },
+  );
 }

@@ -47,7 +47,12 @@ export async function collectSharesRemotely(
         fell: !over && now.nonce !== nonce,
         // Each of these receipts was signed before this look.
         lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
-        peers: [{ name: peer, status: wanting ? `${status}, but no custodian's signed receipt contains the result yet` : status }],
+        peers: [
+          {
+            name: peer,
+            status: wanting ? `${status}, but no custodian's signed receipt contains the result yet` : status,
+          },
+        ],
       };
     };
     const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });

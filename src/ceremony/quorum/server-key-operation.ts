@@ -117,7 +117,10 @@ export async function cancelKeyOperation(
   const after = await fetchKeyOperationStatus(session, path, timeout);
   if (after?.nonce !== nonce) return before;
   if (reply !== undefined && reply.status >= 300) throw toResponseError(session.peer.name, `DELETE ${path}`, reply);
-  throw new QuorateError('server-error', `${session.peer.name} still reports the cancelled key operation as in progress`);
+  throw new QuorateError(
+    'server-error',
+    `${session.peer.name} still reports the cancelled key operation as in progress`,
+  );
 }
 
 /** How to cancel an operation by hand, for a hint. Vault refuses to cancel a rekey without its nonce. */

@@ -134,10 +134,14 @@ class Checker {
   #envelope(seq: unknown, prev: unknown): void {
     const shift = typeof seq === 'number' ? seq - this.#number : NaN;
     if (shift !== 0 && shift !== this.#shift) {
-      this.#fault('sequence', `the sequence number (seq) should be ${this.#number}: lines were removed, added or moved`);
+      this.#fault(
+        'sequence',
+        `the sequence number (seq) should be ${this.#number}: lines were removed, added or moved`,
+      );
     }
     this.#shift = shift;
-    if (prev !== this.#head) this.#fault('chain', 'prev is not the SHA-256 of the previous line: the hash chain is broken');
+    if (prev !== this.#head)
+      this.#fault('chain', 'prev is not the SHA-256 of the previous line: the hash chain is broken');
   }
 
   #place(line: RecordLine): void {
@@ -150,7 +154,10 @@ class Checker {
     const order = known ? findEventOrderProblem(line.event, this.#before) : undefined;
     if (order !== undefined) this.#fault('order', order);
     if (line.time < this.#time) {
-      this.#notes.push({ line: this.#number, message: "this event's timestamp is earlier than the previous event's: the clock went back" });
+      this.#notes.push({
+        line: this.#number,
+        message: "this event's timestamp is earlier than the previous event's: the clock went back",
+      });
     }
     this.#time = line.time;
   }

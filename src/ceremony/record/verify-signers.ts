@@ -133,7 +133,11 @@ async function verifySignatureFile(
     }
     const { key } = verified;
     if (person.ssh.length > 0 && !person.ssh.includes(key)) {
-      return { signature: 'invalid', key, text: `signed with ${key}, which is not the participant's key in the ceremony record` };
+      return {
+        signature: 'invalid',
+        key,
+        text: `signed with ${key}, which is not the participant's key in the ceremony record`,
+      };
     }
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
     const statement = parseParticipantDissent(bytes);

@@ -82,7 +82,13 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
   const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
   const found =
     run.roster === undefined
-      ? [failedCheck(SSH_KEYS_FINDING_CODE, "custodians' signed receipts cannot be verified without a custodian roster", fix)]
+      ? [
+          failedCheck(
+            SSH_KEYS_FINDING_CODE,
+            "custodians' signed receipts cannot be verified without a custodian roster",
+            fix,
+          ),
+        ]
       : checkQuorumHasSshKeys(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =

@@ -47,9 +47,13 @@ export function verifyCustodianReceipt(
   }
   const { share } = signer;
   if (share !== undefined && (share.x !== body.x || share.fingerprint !== body.fingerprint)) {
-    throw new QuorateError('receipt-mismatch', `the share in ${body.custodian}'s receipt does not match the custodian roster`, {
-      hint: "Compare the custodian's copy of the roster file with yours.",
-    });
+    throw new QuorateError(
+      'receipt-mismatch',
+      `the share in ${body.custodian}'s receipt does not match the custodian roster`,
+      {
+        hint: "Compare the custodian's copy of the roster file with yours.",
+      },
+    );
   }
   if (held.some(({ custodian }) => custodian === body.custodian)) {
     throw new QuorateError('receipt-duplicate', `${body.custodian}'s receipt was already received`, {

@@ -38,7 +38,7 @@ const CANCELLED =
   'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
 
 const LIMITS = [
-  "The recovery shares are unchanged. The auto-unseal key still decrypts snapshots from before this rotation.",
+  'The recovery shares are unchanged. The auto-unseal key still decrypts snapshots from before this rotation.',
   'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 

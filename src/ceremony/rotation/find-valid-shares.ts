@@ -64,7 +64,9 @@ export async function findValidShareSet(
   const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome === 'denied') throw mayNotRotate();
   if (outcome === 'unknown call') {
-    run.people.say('!!  This server cannot rotate the root key without shares, so the old shares cannot be made valid again.');
+    run.people.say(
+      '!!  This server cannot rotate the root key without shares, so the old shares cannot be made valid again.',
+    );
   } else {
     if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
     if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
@@ -127,9 +129,13 @@ async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): 
 }
 
 function mayNotRotate(): QuorateError {
-  return new QuorateError('denied', 'permission denied to rotate the root key again, which is needed because it was only partly written', {
-    hint: "Do not restart or seal any peer. Grant the token's policy update and sudo on sys/rotate/root (a root token can do that), then resume.",
-  });
+  return new QuorateError(
+    'denied',
+    'permission denied to rotate the root key again, which is needed because it was only partly written',
+    {
+      hint: "Do not restart or seal any peer. Grant the token's policy update and sudo on sys/rotate/root (a root token can do that), then resume.",
+    },
+  );
 }
 
 /** The error where no set of shares opens anything; a peer may still serve from what it has in memory. */

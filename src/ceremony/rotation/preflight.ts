@@ -216,7 +216,10 @@ function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding
   if (count === 0) return [];
   const shares = formatCount(count, 'share is', 'shares are');
   return [
-    preflightNotice('roster', `${shares} not in the custodian roster and cannot be used in this ceremony. Rotate the shares if one is lost.`),
+    preflightNotice(
+      'roster',
+      `${shares} not in the custodian roster and cannot be used in this ceremony. Rotate the shares if one is lost.`,
+    ),
   ];
 }
 

@@ -32,9 +32,13 @@ export async function runShareDrill(
     const { operation, nonce } = started;
     const issued = outcome.kind === 'complete' ? outcome.made.issued : undefined;
     if (issued !== undefined && issued.fingerprints.length !== 1) {
-      throw new QuorateError('server-response', `${operation.peer} returned an unencrypted share from the test rotation (drill)`, {
-        hint: "The test rotation was cancelled, so that share is not valid. Check the server's version.",
-      });
+      throw new QuorateError(
+        'server-response',
+        `${operation.peer} returned an unencrypted share from the test rotation (drill)`,
+        {
+          hint: "The test rotation was cancelled, so that share is not valid. Check the server's version.",
+        },
+      );
     }
     await operation.cancel(nonce);
     return { opens: outcome.kind === 'complete', givers: outcome.kind === 'complete' ? outcome.givers : [] };

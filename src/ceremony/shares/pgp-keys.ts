@@ -48,7 +48,10 @@ export async function loadPgpKeys(
   }
   if (named.length > 0 && keys.size === named.length) {
     findings.push(
-      passedCheck('pgp-key', `${named.length} OpenPGP keys can encrypt and match the fingerprints in the ceremony script`),
+      passedCheck(
+        'pgp-key',
+        `${named.length} OpenPGP keys can encrypt and match the fingerprints in the ceremony script`,
+      ),
     );
   }
   return { keys, findings };

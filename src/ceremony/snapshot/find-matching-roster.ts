@@ -63,7 +63,11 @@ export function findSnapshotRoster(
       },
     );
   }
-  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no share generation in the roster matches that share type, threshold and count');
+  if (newest === undefined)
+    throw createRosterMismatchError(
+      snapshot,
+      'no share generation in the roster matches that share type, threshold and count',
+    );
   if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
   const numbers = plausible.map((one) => one.generation).join(', ');
   throw new QuorateError('roster-invalid', `the snapshot matches several share generations in the roster: ${numbers}`, {

@@ -29,7 +29,10 @@ export async function decryptPgpMessage(message: Message<Uint8Array>, key: Priva
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
   if (!fits)
-    throw undecryptable('the message is encrypted to another key', 'Use the encrypted share file that has your name in its file name.');
+    throw undecryptable(
+      'the message is encrypted to another key',
+      'Use the encrypted share file that has your name in its file name.',
+    );
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
       throw undecryptable(

@@ -177,7 +177,8 @@ function describeUnleased({ operation, path }: VaultPathCredentialSpec, expiresA
   const facts = { revoked: 'no-lease' };
   if (operation === 'read') return { state: 'proved', facts, left: [] };
   const subject = `the result of ${path}`;
-  if (expiresAt === Infinity) return { state: 'expires', facts, left: [`${subject} has no lease, so quorate cannot revoke it`] };
+  if (expiresAt === Infinity)
+    return { state: 'expires', facts, left: [`${subject} has no lease, so quorate cannot revoke it`] };
   return describeRevocation({ subject, expiresAt }, { result: expiresAt < Date.now() ? 'expired' : 'expires' });
 }
 

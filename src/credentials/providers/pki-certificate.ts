@@ -63,7 +63,7 @@ export async function issueCertificate(
   if (reply.status !== 200) {
     const says = (text: string): boolean => reply.errors.some((line) => line.includes(text));
     const hint = says("notBefore before signer's notBefore")
-      ? "The role backdates certificates (not_before_duration, 30 s by default) to a time before the CA became valid. Wait for that long, then retry."
+      ? 'The role backdates certificates (not_before_duration, 30 s by default) to a time before the CA became valid. Wait for that long, then retry.'
       : `${missingCapabilityHint(path, 'update')}. Check that the role allows these names and this ttl.`;
     throw secretsEngineError(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
   }

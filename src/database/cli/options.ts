@@ -47,7 +47,8 @@ export const databaseExecOptions = {
   'prove': { description: 'after revocation, verify that the database rejects the user and no session is left' },
   'prove-at': {
     value: 'URL',
-    description: 'database address at which --prove verifies the revocation, if --target is a connection pooler or a tunnel',
+    description:
+      'database address at which --prove verifies the revocation, if --target is a connection pooler or a tunnel',
   },
 } as const;
 

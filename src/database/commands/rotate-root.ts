@@ -43,7 +43,10 @@ const options = {
     value: 'FILE',
     description: 'a file with the current password, to verify that it stops working',
   },
-  'role': { value: 'ROLE', description: 'database role used to test the new password (default: the first allowed role)' },
+  'role': {
+    value: 'ROLE',
+    description: 'database role used to test the new password (default: the first allowed role)',
+  },
   ...databaseAddressOptions,
   'setup': {
     value: 'FILE',
@@ -53,9 +56,12 @@ const options = {
   'other-database': {
     value: 'MOUNT/NAME',
     repeat: true,
-    description: 'confirm that this other connection is to a different database server, although its account has the same name',
+    description:
+      'confirm that this other connection is to a different database server, although its account has the same name',
   },
-  'accept-sessions': { description: "rotate even if other clients have sessions open with the connection's database account" },
+  'accept-sessions': {
+    description: "rotate even if other clients have sessions open with the connection's database account",
+  },
   'repair': { description: "if Vault's database password no longer works, reset it without asking" },
   'yes': { description: 'rotate without asking' },
   'timeout': { value: 'TIME', description: 'how long to wait if the database becomes unreachable (default: 1m)' },

@@ -27,7 +27,9 @@ export const command = defineCommand({
     'check': { description: 'only compare; exit 5 if the server differs from the file' },
     'yes': { description: 'apply the changes without asking' },
     'account-sql': { description: 'only print the SQL that creates the database account that Vault connects with' },
-    'new-password': { description: "send the database account's password to Vault again, even if the connection exists" },
+    'new-password': {
+      description: "send the database account's password to Vault again, even if the connection exists",
+    },
     'skip-account-check': {
       description: "skip the check of Vault's database account, if this machine cannot reach the database",
     },
@@ -39,7 +41,10 @@ export const command = defineCommand({
       command: 'quorate db setup app.yaml --account-sql',
       text: 'prints the SQL that a database administrator must run first',
     },
-    { command: 'quorate db setup app.yaml', text: 'shows the planned changes, asks for confirmation, and applies them' },
+    {
+      command: 'quorate db setup app.yaml',
+      text: 'shows the planned changes, asks for confirmation, and applies them',
+    },
     {
       command: 'quorate db setup app.yaml --check',
       text: 'for a nightly job: exit 5 if the server has drifted from the file',

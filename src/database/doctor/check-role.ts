@@ -122,7 +122,9 @@ async function logInAsTestUser(
     if (!isQuorateError(error)) throw error;
     if (error.code === 'database-denied' && requiresClientCertificate(live.creation)) {
       const text = "the role's users need a client certificate, and quorate has none: skipped the remaining checks";
-      findings.push(warningFinding('login', text, 'To give programs a client certificate, set ssl-cert and ssl-key in ~/.my.cnf.'));
+      findings.push(
+        warningFinding('login', text, 'To give programs a client certificate, set ssl-cert and ssl-key in ~/.my.cnf.'),
+      );
       return undefined;
     }
     const fix =

@@ -21,7 +21,11 @@ export async function checkMongodbPrivileges(
   ] as const) {
     if (isHeld)
       findings.push(
-        errorFinding('power', `the role has ${power}, which no job needs`, `${FIX} remove the role that grants this privilege.`),
+        errorFinding(
+          'power',
+          `the role has ${power}, which no job needs`,
+          `${FIX} remove the role that grants this privilege.`,
+        ),
       );
   }
   const others = databases.filter((one) => one !== database).map((one) => (one === '*' ? 'every database' : one));

@@ -83,7 +83,7 @@ async function brokenObjects(
   );
   if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
     const text =
-      "a dynamic database user is the definer of some views, routines, triggers or events; only an administrator can check whether that user still exists";
+      'a dynamic database user is the definer of some views, routines, triggers or events; only an administrator can check whether that user still exists';
     return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {

@@ -161,7 +161,7 @@ export function checkTokenLifetimes(
         warningFinding(
           about,
           text,
-          "If jobs can outlast the token, set a longer ttl under login in the setup file. Check with --job-length.",
+          'If jobs can outlast the token, set a longer ttl under login in the setup file. Check with --job-length.',
         ),
       ];
     }

@@ -109,7 +109,8 @@ async function askToRotate({ caller, connection, signal }: RotateRequest): Promi
   }
 }
 
-const ADMIN_POLICY_HINT = 'Use a token that has the admin policy (its name ends in -admin) created by quorate db setup.';
+const ADMIN_POLICY_HINT =
+  'Use a token that has the admin policy (its name ends in -admin) created by quorate db setup.';
 
 /** Finds out which password is live, whatever the server said or did not say. */
 async function settle(
@@ -157,9 +158,13 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
   }
   const { settings } = await readDatabaseConnection(caller, connection.mount, connection.name, { signal });
   if (!isDeepStrictEqual(settings, connection.settings)) {
-    throw new QuorateError('server-response', "the database connection's settings in Vault changed during the password rotation", {
-      hint: 'Check for a concurrent change: quorate db setup FILE --check shows the differences.',
-    });
+    throw new QuorateError(
+      'server-response',
+      "the database connection's settings in Vault changed during the password rotation",
+      {
+        hint: 'Check for a concurrent change: quorate db setup FILE --check shows the differences.',
+      },
+    );
   }
   return finish(request, 'repaired', old === 'refused');
 }
@@ -283,9 +288,13 @@ async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResu
       const away = isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';
       if (!away) throw error;
       if (Date.now() > until || signal.aborted) {
-        throw new QuorateError('outcome-unknown', `it is not known whether the old or the new database password works: ${error.message}`, {
-          hint: 'Run the command again when the database and the Vault server are reachable: it checks which password works, and repairs the connection.',
-        });
+        throw new QuorateError(
+          'outcome-unknown',
+          `it is not known whether the old or the new database password works: ${error.message}`,
+          {
+            hint: 'Run the command again when the database and the Vault server are reachable: it checks which password works, and repairs the connection.',
+          },
+        );
       }
     }
     await pause(POLL_INTERVAL_MS);

@@ -46,7 +46,8 @@ export async function connectAsSecondAdmin(
   databases: DatabaseConnector,
   { target, user, password, account }: SecondAdminRequest,
 ): Promise<SecondDatabaseAdmin> {
-  if (user === account) throw unfit(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
+  if (user === account)
+    throw unfit(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
   const session = await databases.open(target, user, password).catch((error: unknown) => {
     if (!isQuorateError(error, 'database-denied')) throw error;
     throw new QuorateError('database-denied', `the second administrator ${user}: ${error.message}`, {

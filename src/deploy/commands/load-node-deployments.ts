@@ -27,7 +27,8 @@ export async function loadNodeDeployments(
   program: readonly string[] | undefined,
   values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
 ): Promise<Deployments> {
-  if (program?.length === 0) throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
+  if (program?.length === 0)
+    throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
   const known = await loadConfiguredWallet(context, name, values);
   const wait = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
   const clusters = (await context.config())?.clusters ?? {};

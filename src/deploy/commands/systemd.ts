@@ -93,9 +93,13 @@ export const command = defineCommand({
     const described = known.config.nodes[deployment.node];
     const login = resolveNodeAuth(name, deployment.node, described ?? {});
     if (login !== undefined && login.method !== 'approle') {
-      throw new QuorateError('usage', `cannot generate a unit for an MPC node that uses the ${login.method} auth method`, {
-        hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
-      });
+      throw new QuorateError(
+        'usage',
+        `cannot generate a unit for an MPC node that uses the ${login.method} auth method`,
+        {
+          hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
+        },
+      );
     }
     const role = described?.role?.method === 'approle' ? described.role : undefined;
     if (role?.['secret-id-uses'] !== 0 || parseDuration(role['secret-id-ttl']) !== 0) {

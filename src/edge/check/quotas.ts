@@ -79,7 +79,8 @@ function checkExemptions(
   );
   if (unlimited.length > 0)
     return errorFinding(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
-  if (others.length > 0) return warningFinding(about, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
+  if (others.length > 0)
+    return warningFinding(about, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
   return okFinding(about, 'are exempt from rate limits');
 }
 

@@ -24,9 +24,15 @@ export function listUntestableEdgeBehaviours({
     [true, { code: 'connection-limit', text: "HAProxy's connection limits: a test would lock out this address" }],
     [
       hasClients,
-      { code: 'request-limit', text: "the request limits of HAProxy's mTLS clients frontend: a test would lock out this client" },
+      {
+        code: 'request-limit',
+        text: "the request limits of HAProxy's mTLS clients frontend: a test would lock out this client",
+      },
     ],
-    [hasClients, { code: 'certificate-login', text: "logins with the cert auth method through HAProxy's mTLS clients frontend" }],
+    [
+      hasClients,
+      { code: 'certificate-login', text: "logins with the cert auth method through HAProxy's mTLS clients frontend" },
+    ],
     [hasClients, { code: 'backend-tls', text: "whether HAProxy verifies the servers' certificates" }],
     [true, { code: 'listener-access', text: "whether the servers' listeners trust only the proxies" }],
     [edge.refuses, { code: 'blocklist-content', text: "the blocklists' entries, and the exemption of your networks" }],

@@ -126,7 +126,9 @@ function reportLines(
     ...(count('warning') === 0 ? [] : [formatCount(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];
-  const verdict = isBad ? `The edge proxy of ${cluster} failed the check` : `No problem found in the edge proxy of ${cluster}`;
+  const verdict = isBad
+    ? `The edge proxy of ${cluster} failed the check`
+    : `No problem found in the edge proxy of ${cluster}`;
   return [
     ...renderFindings(shown, paint),
     '',

@@ -41,7 +41,8 @@ export const execOptions = {
   'transit': {
     value: 'KEY,...',
     repeat: true,
-    description: 'pass a Vault token limited to this transit key, in BAO_TOKEN and VAULT_TOKEN; token=NAME selects another variable',
+    description:
+      'pass a Vault token limited to this transit key, in BAO_TOKEN and VAULT_TOKEN; token=NAME selects another variable',
   },
   'kubernetes': {
     value: 'ROLE,...',
@@ -60,7 +61,9 @@ export const execOptions = {
     repeat: true,
     description: 'like --read, but writes to the path, with parameters: aws/sts/deploy?ttl=15m',
   },
-  'watch': { description: 'restart the program when a --kv or --read secret changes; with --reload, signal it instead' },
+  'watch': {
+    description: 'restart the program when a --kv or --read secret changes; with --reload, signal it instead',
+  },
   'reload': {
     value: 'SIGNAL',
     description: 'replace credential files while the program runs, then send the program this signal, such as SIGHUP',

@@ -168,9 +168,13 @@ async function prepareToken(
     });
   }
   if (token.flags.soPinFinalTry) {
-    throw new QuorateError('pin-last-try', `one more wrong attempt locks the security officer's PIN of token "${token.label}"`, {
-      hint: "quorate will not risk the last PIN attempt. Use the vendor's tool once you are sure of the PIN.",
-    });
+    throw new QuorateError(
+      'pin-last-try',
+      `one more wrong attempt locks the security officer's PIN of token "${token.label}"`,
+      {
+        hint: "quorate will not risk the last PIN attempt. Use the vendor's tool once you are sure of the PIN.",
+      },
+    );
   }
   const count = await library.withSession(token, {}, (session) => session.countObjects());
   return { token, objects: `${count} public objects; private ones are not visible without its PIN` };

@@ -222,7 +222,9 @@ function severalTokens(
   const numbers = [...numbered.keys()].sort((a, b) => a - b);
   if (numbers.length > MAX_TOKENS) faults.push({ message: `a seal can have at most ${MAX_TOKENS} HSM tokens` });
   if (numbers.some((number, index) => number !== index + 1)) {
-    faults.push({ message: `HSM tokens must be numbered from 1 without gaps, but the numbers are ${numbers.join(', ')}` });
+    faults.push({
+      message: `HSM tokens must be numbered from 1 without gaps, but the numbers are ${numbers.join(', ')}`,
+    });
   }
   for (const key of common.keys()) {
     if (isTokenKey(key) && !COMMON.has(key))

@@ -53,7 +53,9 @@ function findPinProblem(pin: Uint8Array): string | undefined {
   }
   const isControl = (byte: number, at: number): boolean =>
     byte < 0x20 || byte === 0x7f || (byte < 0xa0 && pin[at - 1] === 0xc2);
-  return pin.some(isControl) ? 'contains a second line or a control character, which is not allowed in a PIN' : undefined;
+  return pin.some(isControl)
+    ? 'contains a second line or a control character, which is not allowed in a PIN'
+    : undefined;
 }
 
 function fromSource(source: PinSource, env: Environment): Secret {
@@ -94,13 +96,13 @@ function readFile(path: string, env: Environment): Secret {
       );
     }
     const length = readSync(file, buffer, 0, buffer.length, 0);
-    if (length > MAX_PIN_BYTES) throw new QuorateError('file-invalid', `the PIN file ${path} is larger than ${MAX_PIN_BYTES} bytes`);
+    if (length > MAX_PIN_BYTES)
+      throw new QuorateError('file-invalid', `the PIN file ${path} is larger than ${MAX_PIN_BYTES} bytes`);
     return new Secret(buffer.subarray(0, length));
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-    if (code === 'ENOENT')
-      throw new QuorateError('file-missing', `the PIN file ${path} does not exist`);
+    if (code === 'ENOENT') throw new QuorateError('file-missing', `the PIN file ${path} does not exist`);
     throw new QuorateError('file-invalid', `the PIN file ${path} cannot be read (${code})`);
   } finally {
     buffer.fill(0);

@@ -80,7 +80,11 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     named(
       'SESSION_HANDLE_INVALID SESSION_CLOSED CRYPTOKI_NOT_INITIALIZED OBJECT_HANDLE_INVALID KEY_HANDLE_INVALID USER_NOT_LOGGED_IN OPERATION_ACTIVE OPERATION_NOT_INITIALIZED OPERATION_CANCEL_FAILED',
     ),
-    { code: 'hsm-session-lost', words: 'the session with the HSM token is no longer valid', hint: 'Run the command again.' },
+    {
+      code: 'hsm-session-lost',
+      words: 'the session with the HSM token is no longer valid',
+      hint: 'Run the command again.',
+    },
   ],
   [
     named('MECHANISM_INVALID MECHANISM_PARAM_INVALID FUNCTION_NOT_SUPPORTED'),
@@ -154,9 +158,13 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   const meant = name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
   const known = MEANINGS.find(([names]) => names.includes(meant))?.[1];
   if (call === 'C_Login' && !NOT_THE_PIN.has(name) && !isOfLogin(known?.code)) {
-    return new QuorateError('pin-unclear', `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`, {
-      hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
-    });
+    return new QuorateError(
+      'pin-unclear',
+      `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`,
+      {
+        hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
+      },
+    );
   }
   if (known !== undefined) {
     return new QuorateError(known.code, `${known.words} (${name} from ${call})`, omitUndefined({ hint: known.hint }));

@@ -63,9 +63,13 @@ interface Scenario<Result> extends ScenarioShellOptions {
  */
 export async function runScenario<Result>(options: ScenarioOptions, scenario: Scenario<Result>): Promise<Result> {
   if (options.directory.includes(delimiter)) {
-    throw new QuorateError('usage', `the rehearsal's folder is added to PATH, so its path cannot contain "${delimiter}"`, {
-      hint: 'Choose another folder with --directory.',
-    });
+    throw new QuorateError(
+      'usage',
+      `the rehearsal's folder is added to PATH, so its path cannot contain "${delimiter}"`,
+      {
+        hint: 'Choose another folder with --directory.',
+      },
+    );
   }
   const directory = await ensureEmptyFolder(options.directory);
   for (const line of wrapWithHangingIndent('', `Starting ${scenario.servers} in ${directory}`)) options.say(line);

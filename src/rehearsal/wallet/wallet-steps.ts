@@ -100,17 +100,23 @@ export async function signMessage(
 export async function refreshShares(scene: WalletScenarioContext): Promise<void> {
   scene.transcript.beginStep('refresh', 'Refresh the MPC key shares (three commands run in parallel)');
   await runEpoch(scene, (node) => buildRefreshCommand(node, 'refresh'));
-  scene.transcript.note(`The wallet has new shares (version ${REFRESHED_EPOCH}) of the same key. The old shares are retired.`);
+  scene.transcript.note(
+    `The wallet has new shares (version ${REFRESHED_EPOCH}) of the same key. The old shares are retired.`,
+  );
 }
 
 /** @returns the folder of north's backup, relative to the rehearsal's. */
 export async function backUpShares({ directory, transcript }: WalletScenarioContext): Promise<string> {
-  transcript.beginStep('backup', `Back up each MPC node's share, so that any ${BACKUP_THRESHOLD} of 3 custodians can restore it`);
+  transcript.beginStep(
+    'backup',
+    `Back up each MPC node's share, so that any ${BACKUP_THRESHOLD} of 3 custodians can restore it`,
+  );
   await Promise.all(REHEARSAL_NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
   transcript.note('The backups were already written by "shares put --wait"; this step verified them.');
   const parent = join(WALLET_REHEARSAL_FOLDERS.backups, LOST_REHEARSAL_NODE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
-  if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of key share epoch ${REFRESHED_EPOCH}`);
+  if (name === undefined)
+    throw new QuorateError('bug', `${parent} has no backup of key share epoch ${REFRESHED_EPOCH}`);
   return join(parent, name);
 }
 

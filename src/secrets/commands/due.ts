@@ -118,7 +118,8 @@ function summarise(
   if (unread.some(({ why }) => why === 'denied'))
     output.say('The token needs the list and read capabilities on the metadata, such as secret/metadata/*.');
   const unscheduled = judged.filter(({ state }) => state === 'unscheduled').length;
-  const rest = unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every metadata (check with --every, list with --all)`;
+  const rest =
+    unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every metadata (check with --every, list with --all)`;
   output.say(`${formatCount(judged.length, 'secret', 'secrets')} checked; ${wanting} to rotate or correct${rest}`);
 }
 

@@ -35,7 +35,8 @@ export const command = defineCommand({
     },
     undo: {
       value: 'PROGRAM',
-      description: "a program that revokes the new value if storing fails; reads the rotation program's output on standard input",
+      description:
+        "a program that revokes the new value if storing fails; reads the rotation program's output on standard input",
     },
     ...clusterOptions,
     ...loginOption,
@@ -154,7 +155,8 @@ function newFields(
   { status, signal }: ChildJobExit,
   printed: Uint8Array,
 ): Readonly<Record<string, unknown>> {
-  const hint = 'Nothing was written. If the rotation program created a new value, revoke it in the system that issued it.';
+  const hint =
+    'Nothing was written. If the rotation program created a new value, revoke it in the system that issued it.';
   if (status !== 0) {
     const how = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
     throw new QuorateError('program-failed', `${name} ${how}`, { hint });

@@ -62,7 +62,12 @@ export function checkExportAges(
         ? `the policy export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
         : `the policy export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
     return [
-      { code: 'export-old', cluster, what, mend: `Export the cluster again: quorate separation export --cluster ${cluster}` },
+      {
+        code: 'export-old',
+        cluster,
+        what,
+        mend: `Export the cluster again: quorate separation export --cluster ${cluster}`,
+      },
     ];
   });
   if (oldest !== undefined) return { doubts: found, notes: [] };
@@ -94,7 +99,8 @@ function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopolog
 
 function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
   const { cluster, scope, unread } = world.export;
-  const mend = 'Export the cluster again with a token that has the policy from quorate separation export --print-policy.';
+  const mend =
+    'Export the cluster again with a token that has the policy from quorate separation export --print-policy.';
   const whole: readonly SeparationCoverageGap[] =
     scope === ''
       ? []

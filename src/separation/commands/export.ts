@@ -146,7 +146,9 @@ function show({ output, cwd }: CommandContext, made: SeparationExport, files: Fi
     `written to ${formatRelativePath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
     ...(unread.length === 0
       ? []
-      : ['the policy export is too incomplete to verify share separation: see quorate separation export --print-policy']),
+      : [
+          'the policy export is too incomplete to verify share separation: see quorate separation export --print-policy',
+        ]),
   ]);
 }
 

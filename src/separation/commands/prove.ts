@@ -65,9 +65,13 @@ export const command = defineCommand({
   async run(context, values, files) {
     const signers = values['allowed-signers'];
     if ((signers === undefined) === (values.unsigned !== true)) {
-      throw new QuorateError('usage', 'specify either --allowed-signers FILE to verify the policy exports, or --unsigned', {
-        hint: 'Prefer --allowed-signers: anyone who can modify an unsigned policy export can change the result.',
-      });
+      throw new QuorateError(
+        'usage',
+        'specify either --allowed-signers FILE to verify the policy exports, or --unsigned',
+        {
+          hint: 'Prefer --allowed-signers: anyone who can modify an unsigned policy export can change the result.',
+        },
+      );
     }
     if (values['check-with-server'] === true && values['without-server'] === true) {
       throw new QuorateError('usage', '--check-with-server and --without-server cannot be combined');
@@ -158,7 +162,9 @@ async function tryCrossCheck(
   const { crossCheckWithTemporaryServer } = await import('./server-cross-check.ts');
   if (must) return crossCheckWithTemporaryServer(context, exports, questions);
   if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
-    return { why: `there are too many policy sets to cross-check (${questions.length}); use --check-with-server to check them all` };
+    return {
+      why: `there are too many policy sets to cross-check (${questions.length}); use --check-with-server to check them all`,
+    };
   }
   try {
     return await crossCheckWithTemporaryServer(context, exports, questions);

@@ -72,7 +72,9 @@ export async function runCommitmentVerifier(context: CommandContext, program: st
     await runShareVerifier(context, program, headers);
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
-    context.output.warn(`the key share's public commitment was not checked here, because the verifier ${program} is not installed`);
+    context.output.warn(
+      `the key share's public commitment was not checked here, because the verifier ${program} is not installed`,
+    );
   }
 }
 

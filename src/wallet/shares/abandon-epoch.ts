@@ -70,7 +70,11 @@ export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletSt
   if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const open = findPendingSignedEpoch(node.name, state, view);
   if (open !== undefined)
-    throw nodeEpochConflictError(wallet, epoch, `this node has approved the share refresh to epoch ${open}, which is unfinished`);
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      `this node has approved the share refresh to epoch ${open}, which is unfinished`,
+    );
   // The decision for a later epoch already keeps the node from signing this one.
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });

@@ -271,7 +271,11 @@ export function buildCommitRecord(
   const [first] = staged;
   const [liar] = view.contradicted;
   if (view.commit === undefined && liar !== undefined) {
-    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements about this key share epoch`);
+    throw epochConflictError(
+      wallet,
+      view.epoch,
+      `${liar} has signed two contradictory statements about this key share epoch`,
+    );
   }
   if (first?.found === undefined) return undefined;
   const indices = new Set<ShareHeader['index']>();
@@ -281,7 +285,12 @@ export function buildCommitRecord(
     if (found.header.from !== first.found.header.from) {
       const hint =
         'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
-      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} did not revert to the same key share epoch`, hint);
+      throw epochConflictError(
+        wallet,
+        view.epoch,
+        `${node} and ${first.node} did not revert to the same key share epoch`,
+        hint,
+      );
     }
     if (
       serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header) ||

@@ -43,7 +43,7 @@ export function addEpochStatementsToList(
   if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
-      `${wallet.name}: the new share refresh messages are not signed by an MPC node of this wallet`,
+      `${wallet.name}: the new key share statements are not signed by an MPC node of this wallet`,
       {
         hint: "Check that quorate.yaml has this node's signing key.",
       },

@@ -156,9 +156,13 @@ export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
         text ?? '[]',
       );
       if (result.success) return result.output;
-      throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record (the signed result of a share refresh)`, {
-        hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
-      });
+      throw new QuorateError(
+        'file-invalid',
+        `${recordFile} is not a valid commit record (the signed result of a share refresh)`,
+        {
+          hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
+        },
+      );
     },
     writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),
     exclusively: (work) =>

@@ -143,9 +143,13 @@ export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Prom
   const record = await node.state.readRecord();
   const { committed } = computeWalletState(wallet, record);
   if (committed === 0) {
-    throw new QuorateError('epoch-stale', `${node.name} has no copy of the signed record of the last share refresh of ${wallet.name}`, {
-      hint: 'Run this command on another node, or restore a cluster snapshot taken after the last refresh.',
-    });
+    throw new QuorateError(
+      'epoch-stale',
+      `${node.name} has no copy of the signed record of the last share refresh of ${wallet.name}`,
+      {
+        hint: 'Run this command on another node, or restore a cluster snapshot taken after the last refresh.',
+      },
+    );
   }
   await node.store.publish(record);
   return committed;

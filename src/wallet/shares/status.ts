@@ -135,7 +135,7 @@ export function listStoreAnomalyWarnings(
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): WalletStatusWarning => {
-      const text = `${node}'s share refresh messages are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s key share statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];

@@ -213,7 +213,9 @@ async function recoveryHint(
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;
   const ways = [
     ...(wallet.backups?.has(node.name) === true
-      ? ["Restore the node's backup of this key share version (epoch) with quorate shares restore, or else an earlier one with --go-back."]
+      ? [
+          "Restore the node's backup of this key share version (epoch) with quorate shares restore, or else an earlier one with --go-back.",
+        ]
       : []),
     ...((await node.keys.epochs()).includes(previous)
       ? [`All nodes can revert together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]

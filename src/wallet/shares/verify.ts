@@ -86,7 +86,10 @@ export async function verifyWallet(
     }
   }
   if (new Set(keys.values()).size > 1) {
-    findings.push({ verdict: 'wrong', text: `key share epochs ${[...keys.keys()].join(' and ')} have different public keys` });
+    findings.push({
+      verdict: 'wrong',
+      text: `key share epochs ${[...keys.keys()].join(' and ')} have different public keys`,
+    });
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
@@ -129,19 +132,19 @@ function storeFindings(
         {
           verdict: 'wrong',
           node,
-          text: `${formatCount(rejected, 'refresh message', 'refresh messages')} in its KV store with an invalid signature or content`,
+          text: `${formatCount(rejected, 'key share statement', 'key share statements')} in its KV store with an invalid signature or content`,
         },
       ];
     }
     if (lacks > 0) {
-      const text = `its KV store lacks ${formatCount(lacks, 'signed refresh message', 'signed refresh messages')}: run quorate shares refresh to copy them`;
+      const text = `its KV store lacks ${formatCount(lacks, 'signed key share statement', 'signed key share statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `${formatCount(list.length, 'refresh message', 'refresh messages')}, all signed by nodes of the wallet`,
+        text: `${formatCount(list.length, 'key share statement', 'key share statements')}, all signed by nodes of the wallet`,
       },
     ];
   });

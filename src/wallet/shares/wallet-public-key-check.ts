@@ -24,7 +24,10 @@ function compress(key: string): string {
 export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
   if (key !== undefined && wallet.publicKey !== undefined && !isSamePublicKey(key, wallet.publicKey)) {
-    throw keyMismatchError(wallet, `the public key of key share epoch ${next.epoch} does not match the one in quorate.yaml`);
+    throw keyMismatchError(
+      wallet,
+      `the public key of key share epoch ${next.epoch} does not match the one in quorate.yaml`,
+    );
   }
   // After an epoch without a known key, one with a wrong key can be committed. The way back must stay open then.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);

@@ -52,7 +52,9 @@ it('shows the role in ceremony check, and warns of a remote init whose script do
     return (await quorate(['ceremony', 'check', 'init.yaml', '--live', '--remote', '--format', 'json'], { cwd }))
       .stdout;
   };
-  expect(await check(true)).toContain("the custodians' token role and policy quorate-custodian, the policy ceremony-remote");
+  expect(await check(true)).toContain(
+    "the custodians' token role and policy quorate-custodian, the policy ceremony-remote",
+  );
   expect(await check(false)).not.toMatch(/ticket|custodians' token role/);
   expect(await check(undefined)).toContain('cannot issue tickets');
 

@@ -152,7 +152,9 @@ describe('three peers of HashiCorp Vault', () => {
       peers,
     });
     expect(await codeOf(ceremony.start())).toBe('outcome-unknown');
-    expect(ceremony.said.join('\n')).toContain('This server cannot rotate the root key without shares, so the old shares cannot be made valid again.');
+    expect(ceremony.said.join('\n')).toContain(
+      'This server cannot rotate the root key without shares, so the old shares cannot be made valid again.',
+    );
     const events = await eventsOf(ceremony.folder);
     expect(events.some(({ event }) => event === 'snapshot')).toBe(true);
     expect(events.some((one) => one.event === 'people')).toBe(false);

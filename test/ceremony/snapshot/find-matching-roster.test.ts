@@ -36,7 +36,9 @@ describe('findSnapshotRoster', () => {
   });
 
   it('does not guess between generations that fit equally', () => {
-    expect(() => findSnapshotRoster(snapshot(5, 3), { current: THIRD })).toThrow('several share generations in the roster: 3, 2');
+    expect(() => findSnapshotRoster(snapshot(5, 3), { current: THIRD })).toThrow(
+      'several share generations in the roster: 3, 2',
+    );
     expect(() => findSnapshotRoster(snapshot(5, 3, '2027-01-12T10:05:00Z'), { current: THIRD })).toThrow('several');
     expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, generation: 2 })?.generation).toBe(2);
   });

@@ -62,7 +62,9 @@ describe('the stanza of one token', () => {
       kind: 'file',
       path: '/run/credentials/bao/pin',
     });
-    expect(faults({ ...ONE, pin: '', pin_file: '$CREDENTIALS_DIRECTORY/pin' })).toMatch(/CREDENTIALS_DIRECTORY is not set for the server/);
+    expect(faults({ ...ONE, pin: '', pin_file: '$CREDENTIALS_DIRECTORY/pin' })).toMatch(
+      /CREDENTIALS_DIRECTORY is not set for the server/,
+    );
     expect(faults({ ...ONE, pin_file: '/run/pin' })).toMatch(/cannot be combined with pin_env or pin/);
   });
 

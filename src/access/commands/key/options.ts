@@ -143,9 +143,7 @@ export function reportAccessKeyReuse(
 ): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
-    output.warn(
-      'this API key has been rotated and is due for revocation after the overlap period. Use the newer key',
-    );
+    output.warn('this API key has been rotated and is due for revocation after the overlap period. Use the newer key');
   if (afterEnded) {
     output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');
   }

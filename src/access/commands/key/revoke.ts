@@ -11,7 +11,12 @@ import { authMountOption, parseAuthRole } from './options.ts';
 export const command = defineCommand({
   arguments: [
     { name: 'ROLE', description: 'the auth role that the API keys belong to' },
-    { name: 'KEY', optional: true, variadic: true, description: "an API key's accessor, as shown by quorate access key list" },
+    {
+      name: 'KEY',
+      optional: true,
+      variadic: true,
+      description: "an API key's accessor, as shown by quorate access key list",
+    },
   ],
   options: {
     replaced: { description: 'revoke all old keys whose overlap period after rotation is over' },

@@ -20,7 +20,10 @@ export const command = defineCommand({
     remote: { description: 'with --live: also check that custodians can take part from their own machines' },
   },
   examples: [
-    { command: 'quorate ceremony check ceremonies/init.yaml', text: 'checks the ceremony script and the public keys that it lists' },
+    {
+      command: 'quorate ceremony check ceremonies/init.yaml',
+      text: 'checks the ceremony script and the public keys that it lists',
+    },
     {
       command: 'quorate ceremony check ceremonies/init.yaml --live',
       text: 'also checks the cluster; do this before the custodians meet',

@@ -20,20 +20,27 @@ export const command = defineCommand({
       description:
         'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
     },
-    'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if quorate has not stored it on this machine' },
+    'share-file': {
+      value: 'FILE',
+      description: 'your share in a 0600 file or as a PGP message, if quorate has not stored it on this machine',
+    },
     'ticket': {
       value: 'FILE',
       description: 'a ticket (Vault token) file from `quorate custodian ticket`, if the invitation has none for you',
     },
     'once': {
-      description: 'take part in one ceremony step, print a signed receipt for the administrator, and exit (default without a terminal)',
+      description:
+        'take part in one ceremony step, print a signed receipt for the administrator, and exit (default without a terminal)',
     },
     'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
     'words': {
       value: 'WORDS',
       description: 'the verification words that the administrator reads aloud; implies --once',
     },
-    'receipt': { value: 'FILE', description: 'write your signed receipt for this ceremony step to this file; implies --once' },
+    'receipt': {
+      value: 'FILE',
+      description: 'write your signed receipt for this ceremony step to this file; implies --once',
+    },
     'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
   },
   examples: [

@@ -28,7 +28,10 @@ import {
 } from './stored-shares.ts';
 
 const options = {
-  'roster': { value: 'FILE', description: 'a custodian roster that lists the share, in addition to those in quorate.yaml' },
+  'roster': {
+    value: 'FILE',
+    description: 'a custodian roster that lists the share, in addition to those in quorate.yaml',
+  },
   'pgp-key': {
     value: 'KEYFILE',
     description: 'encrypt a plaintext share to this public key, not to your custodian key',
@@ -54,8 +57,14 @@ export const command = defineCommand({
   ],
   options,
   examples: [
-    { command: 'quorate custodian add-share alice-example.pgp', text: 'stores the encrypted share that a ceremony issued to you' },
-    { command: 'quorate custodian add-share', text: 'type in a paper copy of your share, line by line, at a hidden prompt' },
+    {
+      command: 'quorate custodian add-share alice-example.pgp',
+      text: 'stores the encrypted share that a ceremony issued to you',
+    },
+    {
+      command: 'quorate custodian add-share',
+      text: 'type in a paper copy of your share, line by line, at a hidden prompt',
+    },
   ],
   async run(context, values, [file]) {
     const named = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];

@@ -112,7 +112,10 @@ export const command = defineCommand({
     },
   },
   examples: [
-    { command: 'quorate custodian check alice.asc', text: 'checks your public key before you send it to the administrator' },
+    {
+      command: 'quorate custodian check alice.asc',
+      text: 'checks your public key before you send it to the administrator',
+    },
     { command: 'quorate custodian check keys/*.asc', text: "checks all of a ceremony's keys, and rejects duplicates" },
     {
       command: 'quorate custodian check keys/*.asc --allowed-signers > signers',

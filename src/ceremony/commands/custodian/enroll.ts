@@ -52,7 +52,8 @@ const options = {
   'recovery': { description: 'with --shares: the cluster uses recovery key shares (auto-unseal)' },
   'output': {
     value: 'FILE',
-    description: 'write to this new file instead of standard output; with --merge, it may be the roster being merged into',
+    description:
+      'write to this new file instead of standard output; with --merge, it may be the roster being merged into',
   },
 } as const;
 
@@ -109,7 +110,9 @@ export const command = defineCommand({
     const next = inPlace
       ? `Wrote ${merge}: review it.`
       : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
-    context.output.say(`Shares in the custodian roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`);
+    context.output.say(
+      `Shares in the custodian roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`,
+    );
     context.output.say(next);
     return undefined;
   },

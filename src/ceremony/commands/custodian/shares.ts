@@ -9,7 +9,10 @@ import { loadShareInventory, SHARE_STATE_LABELS } from './stored-shares.ts';
 export const command = defineCommand({
   options: {},
   examples: [
-    { command: 'quorate custodian shares', text: 'lists your shares; run it beside quorate.yaml to see which one is current' },
+    {
+      command: 'quorate custodian shares',
+      text: 'lists your shares; run it beside quorate.yaml to see which one is current',
+    },
   ],
   async run(context) {
     const { output } = context;

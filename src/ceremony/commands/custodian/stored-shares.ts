@@ -18,7 +18,11 @@ import { loadRosters } from '../ceremony/resolve-cluster-or-namespace.ts';
 
 export const shareSelectionOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },
-  generation: { value: 'N', description: 'use your share from this generation of shares (each key rotation starts one) instead of the current share' },
+  generation: {
+    value: 'N',
+    description:
+      'use your share from this generation of shares (each key rotation starts one) instead of the current share',
+  },
   id: { value: 'ID', description: 'the share with this ID in `quorate custodian shares`' },
 } as const;
 

@@ -33,13 +33,19 @@ const options = {
     description: 'the network from which the ticket (Vault token) may be used, such as 203.0.113.7/32',
   },
   output: { value: 'FILE', description: 'the new ticket (wrapped Vault token) file; send it only to that custodian' },
-  minutes: { value: 'N', description: `the Vault token's lifetime in minutes (default: ${DEFAULT_TICKET_TTL_MINUTES})` },
+  minutes: {
+    value: 'N',
+    description: `the Vault token's lifetime in minutes (default: ${DEFAULT_TICKET_TTL_MINUTES})`,
+  },
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: "the ceremony's invitations folder; the token can only submit a share to the key operation now requested",
+    description:
+      "the ceremony's invitations folder; the token can only submit a share to the key operation now requested",
   },
-  bind: { description: "issue no token; update the custodians' token policy for the current ceremony step (needs --remote)" },
+  bind: {
+    description: "issue no token; update the custodians' token policy for the current ceremony step (needs --remote)",
+  },
   end: { description: "issue no token; revoke all custodians' Vault tokens (tickets) for this ceremony" },
 } as const;
 

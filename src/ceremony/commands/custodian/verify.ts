@@ -7,7 +7,10 @@ export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the custodian roster to check' }],
   options: {
     'allowed-signers': { value: 'FILE', description: 'your trusted SSH keys (ssh-keygen(1), ALLOWED SIGNERS)' },
-    'before': { value: 'FILE', description: 'the custodian roster from before the last key rotation, which you already trust' },
+    'before': {
+      value: 'FILE',
+      description: 'the custodian roster from before the last key rotation, which you already trust',
+    },
   },
   examples: [
     {

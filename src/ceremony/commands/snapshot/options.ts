@@ -7,9 +7,13 @@ import { QuorateError } from '../../../core/errors.ts';
 export const snapshotRosterOptions = {
   generation: {
     value: 'N',
-    description: 'the generation of shares (as numbered in the custodian roster) that unseals the snapshot, if it is not detected',
+    description:
+      'the generation of shares (as numbered in the custodian roster) that unseals the snapshot, if it is not detected',
   },
-  roster: { value: 'FILE', description: "the custodian roster that lists the snapshot's shares, if the current roster does not" },
+  roster: {
+    value: 'FILE',
+    description: "the custodian roster that lists the snapshot's shares, if the current roster does not",
+  },
 } as const;
 
 /** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */

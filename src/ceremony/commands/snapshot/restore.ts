@@ -20,7 +20,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate snapshot restore prod.snap', text: 'restores onto new servers, or servers that no longer unseal' },
+    {
+      command: 'quorate snapshot restore prod.snap',
+      text: 'restores onto new servers, or servers that no longer unseal',
+    },
     {
       command: 'quorate snapshot restore prod.snap --in-place',
       text: 'rolls the running cluster back to the snapshot',

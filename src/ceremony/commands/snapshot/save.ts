@@ -23,7 +23,12 @@ export const command = defineCommand({
     pin,
     ...loginOption,
   },
-  examples: [{ command: 'quorate snapshot save /var/backups/vault --keep 48', text: 'saves a snapshot and keeps the newest 48; run it hourly' }],
+  examples: [
+    {
+      command: 'quorate snapshot save /var/backups/vault --keep 48',
+      text: 'saves a snapshot and keeps the newest 48; run it hourly',
+    },
+  ],
   async run(context, values, [directory = '']) {
     const { output, cwd, signal } = context;
     if (values.keep !== undefined && !/^[1-9]\d{0,5}$/.test(values.keep)) {

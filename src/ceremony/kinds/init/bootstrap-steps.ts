@@ -93,11 +93,15 @@ export function verifyBreakGlassStep(
     async run(run) {
       const login = script['ceremony-login'];
       if (login === undefined) {
-        throw new QuorateError('no-way-back', 'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the root token was not revoked', {
-          hint:
-            'Revoking the root token without other credentials that can start a key rotation would lock you out. ' +
-            'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
-        });
+        throw new QuorateError(
+          'no-way-back',
+          'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the root token was not revoked',
+          {
+            hint:
+              'Revoking the root token without other credentials that can start a key rotation would lock you out. ' +
+              'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
+          },
+        );
       }
       const session = await logInWithCeremonyCredentials(run, login, known);
       try {

@@ -76,7 +76,8 @@ export function inPlaceRestoreSteps(
     },
     {
       id: 'prove',
-      title: 'verify the shares that the snapshot needs; shares from before a rotation are tested on a temporary server',
+      title:
+        'verify the shares that the snapshot needs; shares from before a rotation are tested on a temporary server',
       who: 'custodians',
       done: isRestorePending,
       run: (run) => prepareUnseal(run, script, plan, held),
@@ -109,7 +110,12 @@ async function confirmIfResumed(run: CeremonyContext): Promise<void> {
       },
     );
   }
-  await run.record({ event: 'check', code: CONFIRMED, ok: true, finding: 'the restore was confirmed again after the ceremony was resumed' });
+  await run.record({
+    event: 'check',
+    code: CONFIRMED,
+    ok: true,
+    finding: 'the restore was confirmed again after the ceremony was resumed',
+  });
 }
 
 /** Makes sure that the peers which have to be restarted after the restore can be restarted, and unsealed. */

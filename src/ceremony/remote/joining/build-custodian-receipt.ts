@@ -68,7 +68,8 @@ export function validateOwnShare(
   others: readonly Roster[],
 ): ShareRosterMatch & { readonly fingerprint: string } {
   const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
-  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the custodian roster has no fingerprint');
+  if (admission.fingerprint === undefined)
+    throw new QuorateError('bug', 'a share in the custodian roster has no fingerprint');
   return { ...admission, fingerprint: admission.fingerprint };
 }
 

@@ -88,7 +88,9 @@ async function checkVerification(
   }
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
-    throw createScriptMismatchError(`the rotation awaiting verification has ${status.threshold} of ${status.shares} shares`);
+    throw createScriptMismatchError(
+      `the rotation awaiting verification has ${status.threshold} of ${status.shares} shares`,
+    );
   }
   return [
     `the new shares take effect once ${status.threshold} are submitted; ` + `${operation.peer} has ${status.progress}`,
@@ -107,7 +109,11 @@ async function checkRootGeneration(
 }
 
 function createScriptMismatchError(why: string): QuorateError {
-  return new QuorateError('invitation-invalid', `the key operation in progress does not match the ceremony script: ${why}`, {
-    hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
-  });
+  return new QuorateError(
+    'invitation-invalid',
+    `the key operation in progress does not match the ceremony script: ${why}`,
+    {
+      hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
+    },
+  );
 }

@@ -183,7 +183,12 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
     const known = { node, names, expires: expires.toISOString() };
     const soon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
-    return soon ? { ...known, fault: `its root certificate expires at ${known.expires}: create a new root with quorate node tls --root` } : known;
+    return soon
+      ? {
+          ...known,
+          fault: `its root certificate expires at ${known.expires}: create a new root with quorate node tls --root`,
+        }
+      : known;
   } catch (error) {
     if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
     throw error;

@@ -31,7 +31,10 @@ const options = {
   },
   'epoch': { value: 'N', description: 'key share version (epoch) to confirm; must be the current one' },
   'as': { value: 'NAME', description: "with --without-evidence: your name, recorded in every node's KV store" },
-  'reason': { value: 'TEXT', description: "with --without-evidence: why you confirm, recorded in every node's KV store" },
+  'reason': {
+    value: 'TEXT',
+    description: "with --without-evidence: why you confirm, recorded in every node's KV store",
+  },
   ...waitForEpochOption,
 } as const;
 

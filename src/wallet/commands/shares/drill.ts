@@ -51,11 +51,17 @@ export const command = defineCommand({
     const config = (await context.config())?.wallets[name];
     if (config !== undefined) verifyBackupManifest(buildWalletFromConfig(name, config), signed);
     else if (values.as !== undefined) {
-      context.output.warn(`the backup manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
+      context.output.warn(
+        `the backup manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`,
+      );
     } else {
-      throw new QuorateError('usage', `checking backup drills requires a quorate.yaml that defines the wallet ${name}`, {
-        hint: "Specify quorate.yaml with --config: its signing keys authenticate the backup manifest and the custodians' keys.",
-      });
+      throw new QuorateError(
+        'usage',
+        `checking backup drills requires a quorate.yaml that defines the wallet ${name}`,
+        {
+          hint: "Specify quorate.yaml with --config: its signing keys authenticate the backup manifest and the custodians' keys.",
+        },
+      );
     }
     return values.as === undefined
       ? checkDrills(context, folder, signed)

@@ -36,7 +36,8 @@ export const command = defineCommand({
     ...nodeCommandOptions,
     wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to start using the new key shares' },
     next: {
-      description: 'for an operator, with --wait: wait for the next share refresh, even if no node has stored a new share yet',
+      description:
+        'for an operator, with --wait: wait for the next share refresh, even if no node has stored a new share yet',
     },
     abandon: {
       value: 'EPOCH',
@@ -56,7 +57,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: "as an operator: copy the nodes' signed refresh messages between their KV stores",
+      text: "as an operator: copy the nodes' signed key share statements between their KV stores",
     },
   ],
   async run(context, values, [name = '']) {
@@ -74,7 +75,9 @@ export const command = defineCommand({
     const node = await loadMpcNodeAndLogIn(context, known, values);
     const done: string[] = [];
     if (values.republish === true) {
-      context.output.say(`republished the commit record of key share epoch ${await republishCommitRecord(known.wallet, node)}`);
+      context.output.say(
+        `republished the commit record of key share epoch ${await republishCommitRecord(known.wallet, node)}`,
+      );
     }
     if (values.abandon !== undefined) {
       const epoch = parseIntegerOption(values.abandon, '--abandon');

@@ -55,7 +55,7 @@ export const command = defineCommand({
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
-          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s share refresh messages`,
+          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s key share statements`,
           {
             hint: "Restore the old key from the file's history or from another node, and run this command again.",
           },
@@ -117,7 +117,7 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   if (last > 0) return last;
   throw new QuorateError(
     'epoch-uncommitted',
-    `no KV store has a share refresh message signed with ${node}'s current signing key`,
+    `no KV store has a key share statement signed with ${node}'s current signing key`,
     {
       hint: "If the KV stores are new, set --last-epoch to the last backup's key share version (epoch). For a wallet without shares, set it to 0.",
     },

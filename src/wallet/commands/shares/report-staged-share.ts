@@ -13,7 +13,8 @@ import type { ResolvedWallet } from '../../cli/load-wallet.ts';
 export const epochOption = {
   epoch: {
     value: 'N',
-    description: 'version number (epoch) of the new key share (default: the next one; an unfinished refresh is abandoned)',
+    description:
+      'version number (epoch) of the new key share (default: the next one; an unfinished refresh is abandoned)',
   },
 } as const;
 

@@ -128,7 +128,9 @@ describe('with the logins and policies that setup makes', () => {
     await write([...statements, forged[0]], 0);
     const found = await verify();
     expect(found.status).toBe(5);
-    expect(texts(found.value)).toContainEqual(expect.stringContaining('wrong north 1 refresh message in its KV store'));
+    expect(texts(found.value)).toContainEqual(
+      expect.stringContaining('wrong north 1 key share statement in its KV store'),
+    );
     const boot = await shared().run([
       ...['node', 'boot', 'treasury', ...asNode(shared().folder, node), '--exec', '--', '/bin/true'],
     ]);

@@ -278,7 +278,9 @@ export class CeremonyJoinSession {
     return [
       ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
       `  ${formatRelativePath(context.cwd, participant.home)}`,
-      ...wrapLines('Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of it:'),
+      ...wrapLines(
+        'Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of it:',
+      ),
       `  ${formatRelativePath(context.cwd, copy)}`,
     ];
   }
