@@ -1,6 +1,6 @@
 import { type JsonSchema, toJsonSchema } from '@valibot/to-json-schema';
 import type * as v from 'valibot';
-import { accessSchema } from '../../src/access/setup-file-schema.ts';
+import { accessSetupFileSchema } from '../../src/access/setup-file-schema.ts';
 import { listCeremonyKinds, loadCeremonyKind } from '../../src/ceremony/engine/kind-registry.ts';
 import { rootTokenPlanSchema } from '../../src/ceremony/plan/root-token-plan-schema.ts';
 import { configSchema } from '../../src/config/config.ts';
@@ -17,7 +17,7 @@ export async function buildJsonSchemas(): Promise<Readonly<Record<string, JsonSc
     'ceremony': await buildCeremonySchema(),
     'plan': { title: 'Plan for quorate root-token', ...convert(rootTokenPlanSchema) },
     'db-setup': { title: 'File for quorate db setup', ...convert(databaseSetupSchema) },
-    'access': { title: 'File for quorate access setup', ...convert(accessSchema) },
+    'access': { title: 'File for quorate access setup', ...convert(accessSetupFileSchema) },
   };
 }
 

@@ -7,9 +7,9 @@ import {
   type AuditLogSummary,
   readAuditLogs,
 } from '../vault/audit/read.ts';
-import type { AccessKey } from './secret-ids.ts';
+import type { ApiKey } from './secret-ids.ts';
 
-export interface AccessKeyLastUse {
+export interface ApiKeyLastUse {
   /** Milliseconds since 1970. */
   readonly at: number;
   /** The client's address, as the server saw it. */
@@ -17,9 +17,9 @@ export interface AccessKeyLastUse {
 }
 
 /** The logins with API keys in a set of audit logs. */
-export interface AccessKeyUsage {
+export interface ApiKeyUsage {
   /** The last login by each key's id, which audit logs have in plaintext. */
-  readonly lastUses: ReadonlyMap<string, AccessKeyLastUse>;
+  readonly lastUses: ReadonlyMap<string, ApiKeyLastUse>;
   readonly logs: readonly AuditLogSummary[];
   /** The reasons why a login may have been missed. */
   readonly gaps: readonly string[];
@@ -28,11 +28,8 @@ export interface AccessKeyUsage {
 const KEY_METHODS = new Set(['approle', 'cert']);
 
 /** @throws QuorateError as `readAuditLogs`. */
-export async function readAccessKeyUsage(
-  inputs: readonly AuditLogInput[],
-  signal?: AbortSignal,
-): Promise<AccessKeyUsage> {
-  const lastUses = new Map<string, AccessKeyLastUse>();
+export async function readApiKeyUsage(inputs: readonly AuditLogInput[], signal?: AbortSignal): Promise<ApiKeyUsage> {
+  const lastUses = new Map<string, ApiKeyLastUse>();
   // Only the response to a login names the key.
   const unanswered = new Set<string>();
   const logs = await readAuditLogs(
@@ -58,5 +55,5 @@ export async function readAccessKeyUsage(
 }
 
 /** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */
-export const isAccessKeyAbsentFromAuditLogs = ({ id }: AccessKey, { lastUses, logs, gaps }: AccessKeyUsage): boolean =>
+export const isApiKeyUnusedInAuditLogs = ({ id }: ApiKey, { lastUses, logs, gaps }: ApiKeyUsage): boolean =>
   id !== undefined && logs.length > 0 && gaps.length === 0 && !lastUses.has(id);

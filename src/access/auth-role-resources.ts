@@ -3,33 +3,37 @@ import { getAuthRolePath, buildAuthResources, type AuthRoleSpec } from '../vault
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { IDEMPOTENCY_HEADER } from '../vault/http/idempotency-header.ts';
 import { transitTokenRoleName } from '../credentials/providers/transit-token.ts';
-import { idempotencyStoreResources, idempotencyStoreRules } from '../credentials/idempotency-store.ts';
+import { idempotencyStoreVaultResources, idempotencyStorePolicyRules } from '../credentials/idempotency-store.ts';
 import { buildTransitTokenRole, buildTransitKeyRules } from './engines/transit-token-role.ts';
-import type { AccessRole, AccessSetup, LoadedAccessSetup } from './setup-file-schema.ts';
+import type { AuthRoleDefinition, AccessSetupFile, LoadedAccessSetupFile } from './setup-file-schema.ts';
 
 /**
  * What a role's policy and rate limit are called. No name in a setup file has a dot: two files cannot mean the same by it.
  */
-export const rolePolicyName = ({ name }: Pick<AccessSetup, 'name'>, role: string): string =>
+export const rolePolicyName = ({ name }: Pick<AccessSetupFile, 'name'>, role: string): string =>
   `quorate-access.${name}.${role}`;
 /** The policy of whoever looks after the keys of a file's roles. */
-export const accessKeyAdminPolicyName = ({ name }: Pick<AccessSetup, 'name'>): string => `quorate-access.${name}`;
+export const apiKeyAdminPolicyName = ({ name }: Pick<AccessSetupFile, 'name'>): string => `quorate-access.${name}`;
 
-export type PkiBackedCertAuthRole = Extract<AccessRole, { readonly method: 'cert' }> & { readonly authority: string };
+export type CertAuthRoleWithPkiIssuer = Extract<AuthRoleDefinition, { readonly method: 'cert' }> & {
+  readonly authority: string;
+};
 
 /** The roles whose keys are certificates that an engine of the server signs. */
-export const listPkiBackedCertAuthRoles = ({ roles }: Pick<AccessSetup, 'roles'>): readonly PkiBackedCertAuthRole[] =>
-  roles.filter((one): one is PkiBackedCertAuthRole => one.method === 'cert' && one.authority !== undefined);
+export const listCertAuthRolesWithPkiIssuer = ({
+  roles,
+}: Pick<AccessSetupFile, 'roles'>): readonly CertAuthRoleWithPkiIssuer[] =>
+  roles.filter((one): one is CertAuthRoleWithPkiIssuer => one.method === 'cert' && one.authority !== undefined);
 
 /** Those of which `quorate access key` makes the keys. */
-export const listRolesWithAccessKeys = (setup: Pick<AccessSetup, 'roles'>): readonly AccessRole[] => [
+export const listRolesWithApiKeys = (setup: Pick<AccessSetupFile, 'roles'>): readonly AuthRoleDefinition[] => [
   ...setup.roles.filter(({ method }) => method === 'approle'),
-  ...listPkiBackedCertAuthRoles(setup),
+  ...listCertAuthRolesWithPkiIssuer(setup),
 ];
 
 /** How the policy of a key's logins begins: several files may have keys in one engine. */
-export const policyOwnerComment = (setup: Pick<AccessSetup, 'name'>): string =>
-  `# ${accessKeyAdminPolicyName(setup)}\n`;
+export const buildManagedPolicyHeader = (setup: Pick<AccessSetupFile, 'name'>): string =>
+  `# ${apiKeyAdminPolicyName(setup)}\n`;
 
 /** Everybody may look at and end their own login. */
 const OWN_TOKEN_RULES: readonly PolicyRule[] = [
@@ -50,8 +54,8 @@ export interface SupportedVaultFeatures {
 /**
  * Everything, in the order in which it is written.
  */
-export function buildAccessResources(
-  { setup, files }: LoadedAccessSetup,
+export function buildAuthRoleAndPolicyResources(
+  { setup, files }: LoadedAccessSetupFile,
   abilities: SupportedVaultFeatures,
 ): readonly VaultResource[] {
   const { roles, 'check-and-set': checked } = setup;
@@ -61,26 +65,26 @@ export function buildAccessResources(
       policy: begin + renderPolicyHcl(rules, refused),
       ...(abilities.checksPolicies ? { cas_required: checked.policies } : {}),
     });
-  const keyed = listRolesWithAccessKeys(setup);
+  const keyed = listRolesWithApiKeys(setup);
   const withSecrets = keyed.filter(({ method }) => method === 'approle');
   // Certificates come after the engines that sign them.
-  const late = new Set(listPkiBackedCertAuthRoles(setup).map(getAuthRolePath));
+  const late = new Set(listCertAuthRolesWithPkiIssuer(setup).map(getAuthRolePath));
   const logins = buildAuthResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
   return [
     ...checked.stores.flatMap((mount): readonly VaultResource[] => [
       { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
       createVaultResource(`${mount}/config`, { cas_required: true }),
     ]),
-    ...(withSecrets.length > 0 ? idempotencyStoreResources() : []),
+    ...(withSecrets.length > 0 ? idempotencyStoreVaultResources() : []),
     ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...rulesOf(one), ...OWN_TOKEN_RULES])),
     ...(keyed.length > 0
-      ? [policy(accessKeyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
+      ? [policy(apiKeyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
       : []),
     ...setup['encryption-keys'].flatMap((key) => [
       policy(
         transitTokenRoleName(key.mount, key.name),
         [...buildTransitKeyRules(key), ...OWN_TOKEN_RULES],
-        policyOwnerComment(setup),
+        buildManagedPolicyHeader(setup),
       ),
       createVaultResource(
         `auth/token/roles/${transitTokenRoleName(key.mount, key.name)}`,
@@ -102,7 +106,7 @@ export function buildAccessResources(
   ];
 }
 
-const loginsOf = ({ name, network, roles }: AccessSetup): readonly AuthRoleSpec[] =>
+const loginsOf = ({ name, network, roles }: AccessSetupFile): readonly AuthRoleSpec[] =>
   roles.map((one) => ({ ...one, policies: [rolePolicyName({ name }, one.name)], network: one.network ?? network }));
 
 /** Begins the URIs in a certificate that is a key. */
@@ -114,8 +118,8 @@ export const CERTIFICATE_URN_PREFIX = 'urn:quorate:';
  * @param authority the engine's own certificate, PEM.
  */
 export function buildCertAuthResources(
-  setup: AccessSetup,
-  role: PkiBackedCertAuthRole,
+  setup: AccessSetupFile,
+  role: CertAuthRoleWithPkiIssuer,
   authority: string,
   flavour: ServerProduct,
 ): readonly VaultResource[] {
@@ -148,10 +152,10 @@ export function buildCertAuthResources(
 /** The same as for secret ids. */
 const DEFAULT_CERTIFICATE_TTL_SECONDS = 30 * 86_400;
 
-export const pkiSigningRolePath = (setup: AccessSetup, { authority, name }: PkiBackedCertAuthRole): string =>
+export const pkiSigningRolePath = (setup: AccessSetupFile, { authority, name }: CertAuthRoleWithPkiIssuer): string =>
   `${authority}/roles/${rolePolicyName(setup, name)}`;
 
-const signPath = (setup: AccessSetup, { authority, name }: PkiBackedCertAuthRole): string =>
+const signPath = (setup: AccessSetupFile, { authority, name }: CertAuthRoleWithPkiIssuer): string =>
   `${authority}/sign/${rolePolicyName(setup, name)}`;
 
 /**
@@ -161,20 +165,20 @@ const signPath = (setup: AccessSetup, { authority, name }: PkiBackedCertAuthRole
 const disableUserLockout = (mount: string): VaultResource =>
   createVaultResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
 
-const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
+const rulesOf = ({ allow }: AuthRoleDefinition): readonly PolicyRule[] =>
   Object.entries(allow).map(([path, can]) => [path, ...can] as const);
 
 /** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
-const lifetimeParameters = (setup: AccessSetup): ReadonlyMap<string, string> =>
+const lifetimeParameters = (setup: AccessSetupFile): ReadonlyMap<string, string> =>
   new Map([
-    ...listPkiBackedCertAuthRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
+    ...listCertAuthRolesWithPkiIssuer(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
     ...setup.certificates.flatMap(({ mount, roles }) =>
       roles.flatMap(({ name }) => ['issue', 'sign'].map((how) => [`${mount}/${how}/${name}`, 'not_after'] as const)),
     ),
   ]);
 
 /** Issue keys, see who has them, end them. */
-function buildKeyAdminRules(setup: AccessSetup): readonly PolicyRule[] {
+function buildKeyAdminRules(setup: AccessSetupFile): readonly PolicyRule[] {
   const withSecrets = setup.roles.filter(({ method }) => method === 'approle');
   const ofSecrets = withSecrets.flatMap(({ mount, name }): readonly PolicyRule[] => {
     const role = `auth/${mount}/role/${name}`;
@@ -189,11 +193,11 @@ function buildKeyAdminRules(setup: AccessSetup): readonly PolicyRule[] {
       [`${role}/secret-id-accessor/destroy`, 'create', 'update'],
     ];
   });
-  return [...ofSecrets, ...(withSecrets.length > 0 ? idempotencyStoreRules() : []), ...certificateRules(setup)];
+  return [...ofSecrets, ...(withSecrets.length > 0 ? idempotencyStorePolicyRules() : []), ...certificateRules(setup)];
 }
 
-const certificateRules = (setup: AccessSetup): readonly PolicyRule[] =>
-  listPkiBackedCertAuthRoles(setup).flatMap((role): readonly PolicyRule[] => {
+const certificateRules = (setup: AccessSetupFile): readonly PolicyRule[] =>
+  listCertAuthRolesWithPkiIssuer(setup).flatMap((role): readonly PolicyRule[] => {
     const { authority, mount, name } = role;
     return [
       [getAuthRolePath(role), 'read'],
@@ -209,7 +213,7 @@ const certificateRules = (setup: AccessSetup): readonly PolicyRule[] =>
   });
 
 /** A server counts each client address by itself, and each server counts for itself (OpenBao 2.7.2). */
-function rateLimit(setup: AccessSetup, one: AccessRole): readonly VaultResource[] {
+function rateLimit(setup: AccessSetupFile, one: AuthRoleDefinition): readonly VaultResource[] {
   const rate = one['logins-per-minute'];
   if (rate === undefined) return [];
   const path = `sys/quotas/rate-limit/${rolePolicyName(setup, one.name)}`;

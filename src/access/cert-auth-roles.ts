@@ -7,10 +7,10 @@ import type { VaultResource } from '../vault/setup/resource.ts';
 import { readDefaultIssuer } from './engines/issuers.ts';
 import {
   buildCertAuthResources,
-  type PkiBackedCertAuthRole,
-  listPkiBackedCertAuthRoles,
+  type CertAuthRoleWithPkiIssuer,
+  listCertAuthRolesWithPkiIssuer,
 } from './auth-role-resources.ts';
-import type { AccessSetup } from './setup-file-schema.ts';
+import type { AccessSetupFile } from './setup-file-schema.ts';
 
 interface Options {
   readonly flavour: ServerProduct;
@@ -26,12 +26,12 @@ interface Options {
  */
 export async function planCertAuthRoles(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   { flavour, ready, signal }: Options,
 ): Promise<{ readonly changes: readonly ResourceChange[]; readonly waiting: readonly string[] }> {
   const changes: ResourceChange[] = [];
   const waiting: string[] = [];
-  for (const role of listPkiBackedCertAuthRoles(setup)) {
+  for (const role of listCertAuthRolesWithPkiIssuer(setup)) {
     const { authority, name } = role;
     const resources = async (): Promise<readonly VaultResource[] | undefined> => {
       const certificate = await readRoleCaCertificate(session, role, signal);
@@ -62,7 +62,7 @@ export async function planCertAuthRoles(
 /** The certificate of whoever signs a role's keys, PEM. */
 export const readRoleCaCertificate = async (
   session: PeerSession,
-  { authority }: PkiBackedCertAuthRole,
+  { authority }: CertAuthRoleWithPkiIssuer,
   signal: AbortSignal,
 ): Promise<string | undefined> => (await readDefaultIssuer(session, authority, signal))?.certificate.toString();
 

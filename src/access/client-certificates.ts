@@ -8,10 +8,10 @@ import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { FIRST_ISSUE_RESULT_FLAGS } from './idempotent-secret-id.ts';
-import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
+import { NEWLY_ISSUED_API_KEY_FLAGS } from './idempotent-secret-id.ts';
+import type { ApiKey, IssuedApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './auth-role-resources.ts';
-import type { AccessKeyManager } from './access-key-manager.ts';
+import type { RoleApiKeyClient } from './access-key-manager.ts';
 
 /*
  * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.
@@ -42,10 +42,10 @@ interface CertificateRoleContext {
  * Undefined for a role that is not there, or whose certificates somebody else issues.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function createClientCertificateManager(
+export async function createCertificateApiKeyClient(
   session: ClusterSession,
   at: AuthRoleRef,
-): Promise<AccessKeyManager | undefined> {
+): Promise<RoleApiKeyClient | undefined> {
   const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
   if (reply.status !== 200) return undefined;
   const live = getResponseData(reply);
@@ -86,7 +86,7 @@ export async function createClientCertificateManager(
           hint: `Role ${at.role} uses client certificates, which work from every network that the role allows.`,
         });
       }
-      return { ...(await issue(place, request)), ...FIRST_ISSUE_RESULT_FLAGS };
+      return { ...(await issue(place, request)), ...NEWLY_ISSUED_API_KEY_FLAGS };
     },
     // Whoever has a certificate is judged by the role alone, which is there.
     waitForPeers: () => Promise.resolve([]),
@@ -100,7 +100,7 @@ export async function createClientCertificateManager(
 }
 
 interface CertificateKey {
-  readonly key: AccessKey;
+  readonly key: ApiKey;
   readonly certificate: X509Certificate;
 }
 
@@ -163,10 +163,7 @@ async function listRevokedSerials({
   return new Map(own.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
 }
 
-async function issue(
-  place: CertificateRoleContext,
-  { holder, ttl, replaces }: AccessKeyRequest,
-): Promise<IssuedAccessKey> {
+async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: ApiKeyRequest): Promise<IssuedApiKey> {
   const { session, at, engine, signing, mark } = place;
   const x509 = await loadX509();
   const path = `${engine}/sign/${signing}`;

@@ -2,14 +2,18 @@ import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
-import { type IdempotentIssueAttempt, IdempotencyKey, issueIdempotently } from '../credentials/idempotency.ts';
+import {
+  type CredentialIssuanceAttempt,
+  IdempotencyKey,
+  issueCredentialIdempotently,
+} from '../credentials/idempotency.ts';
 import {
   revokeSecretId,
   revokeMatchingSecretIds,
   lookUpSecretId,
-  type IssuedAccessKey,
+  type IssuedApiKey,
   issueAppRoleSecretId,
-  type AccessKeyRequest,
+  type ApiKeyRequest,
   listSecretIds,
   type AuthRoleRef,
 } from './secret-ids.ts';
@@ -27,7 +31,7 @@ const claimed = v.object({
 });
 const issued = v.object({ secret: v.string() });
 
-export interface AccessKeyIssueResult extends IssuedAccessKey {
+export interface ApiKeyIssueResult extends IssuedApiKey {
   /** Whether an earlier run made it. */
   readonly again: boolean;
   /** Whether the key that an earlier run made was revoked or has expired, so that this is another one. */
@@ -37,7 +41,7 @@ export interface AccessKeyIssueResult extends IssuedAccessKey {
 }
 
 /** Of a key that no earlier run can have made. */
-export const FIRST_ISSUE_RESULT_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
+export const NEWLY_ISSUED_API_KEY_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * The key that an idempotency key stands for: the earlier one while it lives, else a new one.
@@ -51,36 +55,36 @@ export const FIRST_ISSUE_RESULT_FLAGS = { again: false, afterEnded: false, repla
 export async function issueSecretIdIdempotently(
   session: ClusterSession,
   at: AuthRoleRef,
-  ask: () => Promise<AccessKeyRequest>,
+  ask: () => Promise<ApiKeyRequest>,
   idempotencyKey: string,
-): Promise<AccessKeyIssueResult> {
+): Promise<ApiKeyIssueResult> {
   let afterEnded = false;
   /** The ID of another job's claim, under which that job may have created a key too. */
   let sharedClaim: string | undefined;
-  const claimFor = (request: AccessKeyRequest, isShared: boolean): IdempotentIssueAttempt<AccessKeyIssueResult> => ({
+  const claimFor = (request: ApiKeyRequest, isShared: boolean): CredentialIssuanceAttempt<ApiKeyIssueResult> => ({
     content: { request },
     async issue(claim) {
       sharedClaim = isShared ? claim : undefined;
       return {
         ...(await issueAppRoleSecretId(session, at, request, { claim })),
-        ...FIRST_ISSUE_RESULT_FLAGS,
+        ...NEWLY_ISSUED_API_KEY_FLAGS,
         afterEnded,
       };
     },
   });
-  const findStored = async (text: string): Promise<IssuedAccessKey | undefined> => {
+  const findStored = async (text: string): Promise<IssuedApiKey | undefined> => {
     const secret = Secret.fromText(text);
     const found = await lookUpSecretId(session, at, secret);
     if (found !== undefined) return { ...found, secret };
     secret.wipe();
     return undefined;
   };
-  const discard = async ({ secret, accessor }: IssuedAccessKey): Promise<void> => {
+  const discard = async ({ secret, accessor }: IssuedApiKey): Promise<void> => {
     secret.wipe();
     await revokeSecretId(session, at, accessor);
   };
 
-  const key = await issueIdempotently<AccessKeyIssueResult>(
+  const key = await issueCredentialIdempotently<ApiKeyIssueResult>(
     IdempotencyKey.at(session, ['access', at.mount, at.role, idempotencyKey], HINT),
     {
       async restore(content) {

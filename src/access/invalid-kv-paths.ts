@@ -1,7 +1,7 @@
 import { isQuorateError } from '../core/errors.ts';
 import { type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
-import type { AccessRole, AccessSetup } from './setup-file-schema.ts';
+import type { AuthRoleDefinition, AccessSetupFile } from './setup-file-schema.ts';
 
 /** What the API of a KV store of version 2 has below its mount. */
 const KV2_PATH_SEGMENTS = [
@@ -28,8 +28,8 @@ interface InvalidKvPath {
  */
 export async function findInvalidKvPolicyPaths(
   asker: VaultRequester,
-  setup: AccessSetup,
-  roles: readonly AccessRole[],
+  setup: AccessSetupFile,
+  roles: readonly AuthRoleDefinition[],
   signal: AbortSignal,
 ): Promise<readonly (InvalidKvPath & { readonly role: string; readonly text: string })[]> {
   const stores = await listKvMounts(asker, { signal }).catch((error: unknown) => {

@@ -2,8 +2,8 @@ import { isQuorateError } from '../core/errors.ts';
 import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { getVaultCliName } from '../vault/cluster/cli-name.ts';
-import { createClientCertificateManager } from './client-certificates.ts';
-import { FIRST_ISSUE_RESULT_FLAGS, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
+import { createCertificateApiKeyClient } from './client-certificates.ts';
+import { NEWLY_ISSUED_API_KEY_FLAGS, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
 import {
   revokeSecretId,
   issueAppRoleSecretId,
@@ -12,23 +12,23 @@ import {
   type AuthRoleRef,
   awaitSecretIdReplication,
 } from './secret-ids.ts';
-import type { AccessKeyManager } from './access-key-manager.ts';
+import type { RoleApiKeyClient } from './access-key-manager.ts';
 
 /**
  * The keys of a role, whichever kind they are.
  * @param mount of its method; by default AppRole's, and then that of certificates.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function loadAccessKeyManager(
+export async function openApiKeyClientForRole(
   session: ClusterSession,
   role: string,
   mount?: string,
-): Promise<AccessKeyManager> {
+): Promise<RoleApiKeyClient> {
   try {
-    return await createSecretIdManager(session, { mount: mount ?? 'approle', role });
+    return await createSecretIdApiKeyClient(session, { mount: mount ?? 'approle', role });
   } catch (error) {
     if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
-    const certificates = await createClientCertificateManager(session, { mount: mount ?? 'cert', role });
+    const certificates = await createCertificateApiKeyClient(session, { mount: mount ?? 'cert', role });
     if (certificates !== undefined) return certificates;
     throw error;
   }
@@ -39,15 +39,15 @@ export async function loadAccessKeyManager(
  * @param warn is told what this login may not see.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function loadAllAccessKeyManagers(
+export async function openApiKeyClientsForAllRoles(
   session: ClusterSession,
   mount: string | undefined,
   warn: (text: string) => void,
-): Promise<readonly AccessKeyManager[]> {
-  const found: AccessKeyManager[] = [];
+): Promise<readonly RoleApiKeyClient[]> {
+  const found: RoleApiKeyClient[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
   for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
-    found.push(await createSecretIdManager(session, { mount: approle, role }));
+    found.push(await createSecretIdApiKeyClient(session, { mount: approle, role }));
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -55,14 +55,14 @@ export async function loadAllAccessKeyManagers(
     return [];
   });
   for (const role of await certificates) {
-    const keys = await createClientCertificateManager(session, { mount: cert, role });
+    const keys = await createCertificateApiKeyClient(session, { mount: cert, role });
     if (keys !== undefined) found.push(keys);
   }
   return found;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function createSecretIdManager(session: ClusterSession, at: AuthRoleRef): Promise<AccessKeyManager> {
+export async function createSecretIdApiKeyClient(session: ClusterSession, at: AuthRoleRef): Promise<RoleApiKeyClient> {
   const role = await readAppRole(session, at);
   return {
     at,
@@ -70,7 +70,7 @@ export async function createSecretIdManager(session: ClusterSession, at: AuthRol
     list: () => listSecretIds(session, at),
     issue: async (ask, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...FIRST_ISSUE_RESULT_FLAGS }
+        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...NEWLY_ISSUED_API_KEY_FLAGS }
         : issueSecretIdIdempotently(session, at, ask, once),
     waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
     end: (accessor) => revokeSecretId(session, at, accessor),

@@ -17,7 +17,7 @@ export interface AuthRoleRef {
 }
 
 /** What the server says of a key. Times are milliseconds since 1970. */
-export interface AccessKey {
+export interface ApiKey {
   /** By which it is looked up and revoked; it opens nothing. */
   readonly accessor: string;
   /** Undefined where something else than quorate made it. */
@@ -39,7 +39,7 @@ export interface AccessKey {
   readonly used: number | undefined;
 }
 
-export interface AccessKeyRequest {
+export interface ApiKeyRequest {
   readonly holder: string;
   /** Seconds; the role's own time where undefined. */
   readonly ttl?: number | undefined;
@@ -49,7 +49,7 @@ export interface AccessKeyRequest {
 }
 
 /** A new key with its secret, which the caller wipes. */
-export interface IssuedAccessKey extends AccessKey {
+export interface IssuedApiKey extends ApiKey {
   readonly secret: Secret;
 }
 
@@ -92,7 +92,7 @@ export async function readAppRole(session: Call, at: AuthRoleRef): Promise<AuthR
 }
 
 /** All keys of a role, oldest first. @throws QuorateError `denied`, `server-error`. */
-export async function listSecretIds(session: ClusterSession, at: AuthRoleRef): Promise<readonly AccessKey[]> {
+export async function listSecretIds(session: ClusterSession, at: AuthRoleRef): Promise<readonly ApiKey[]> {
   const accessors = await session.list(listPath('approleSecretAccessors', toPathParameters(at)));
   const keys = await mapConcurrent(accessors, 8, (accessor) => lookUpSecretIdAccessor(session, at, accessor));
   return keys.filter((key) => key !== undefined).sort((one, other) => one.created - other.created);
@@ -103,7 +103,7 @@ export async function lookUpSecretIdAccessor(
   session: Call,
   at: AuthRoleRef,
   accessor: string,
-): Promise<AccessKey | undefined> {
+): Promise<ApiKey | undefined> {
   const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   // A role that is gone answers 404 too, but not with this.
@@ -113,7 +113,7 @@ export async function lookUpSecretIdAccessor(
   return readKey(getResponseData(reply));
 }
 
-export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Secret): Promise<AccessKey | undefined> {
+export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Secret): Promise<ApiKey | undefined> {
   const [method, path] = apiCall('approleSecretLookup', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id: secret }, { repeatable: true });
   if (reply.status === 204) return undefined;
@@ -121,7 +121,7 @@ export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Sec
   return readKey(getResponseData(reply));
 }
 
-function readKey(data: ResponseFields): AccessKey {
+function readKey(data: ResponseFields): ApiKey {
   const { metadata, cidr_list: networks } = data;
   const about = (metadata ?? {}) as ResponseFields;
   // Whoever issues keys may write anything there.
@@ -150,7 +150,7 @@ function readKey(data: ResponseFields): AccessKey {
 }
 
 /** What a key tells of itself, to whoever may look it up and in audit logs. */
-function metadataOf({ holder, replaces }: AccessKeyRequest, id: string, claim: string | undefined): string {
+function metadataOf({ holder, replaces }: ApiKeyRequest, id: string, claim: string | undefined): string {
   return JSON.stringify({
     holder,
     key: id,
@@ -161,7 +161,7 @@ function metadataOf({ holder, replaces }: AccessKeyRequest, id: string, claim: s
   });
 }
 
-const bodyOf = (request: AccessKeyRequest, id: string, claim: string | undefined): ResponseFields => ({
+const bodyOf = (request: ApiKeyRequest, id: string, claim: string | undefined): ResponseFields => ({
   metadata: metadataOf(request, id, claim),
   ...(request.ttl === undefined ? {} : { ttl: request.ttl }),
   ...(request.networks.length === 0 ? {} : { cidr_list: request.networks, token_bound_cidrs: request.networks }),
@@ -185,9 +185,9 @@ export interface SecretIdIssueOptions {
 export async function issueAppRoleSecretId(
   session: ClusterSession,
   at: AuthRoleRef,
-  request: AccessKeyRequest,
+  request: ApiKeyRequest,
   { wrap, claim }: SecretIdIssueOptions = {},
-): Promise<IssuedAccessKey> {
+): Promise<IssuedApiKey> {
   // The server chooses what it wraps, and nobody else sees it.
   const command = wrap === undefined ? 'createApproleCustomSecret' : 'getApproleRoleSecret';
   const [method, path] = apiCall(command, toPathParameters(at));
@@ -266,7 +266,7 @@ async function revokeLostSecretIds(
 export async function revokeMatchingSecretIds(
   session: ClusterSession,
   at: AuthRoleRef,
-  isMeant: (key: AccessKey) => boolean,
+  isMeant: (key: ApiKey) => boolean,
 ): Promise<void> {
   for (const key of await listSecretIds(session, at)) if (isMeant(key)) await revokeSecretId(session, at, key.accessor);
 }
@@ -294,23 +294,19 @@ export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: s
  * Seconds that a new key lasts in fact, where that is less than was asked for: servers cut it, without a word, to the
  * longest TTL of the auth mount, which is 32 days unless somebody tuned it (OpenBao 2.7.2, Vault 1.14.0).
  */
-export function getCappedTtlSeconds({ created, expires }: AccessKey, wanted: number): number | undefined {
+export function getCappedTtlSeconds({ created, expires }: ApiKey, wanted: number): number | undefined {
   if (expires === undefined || wanted === 0) return undefined;
   const seconds = (expires - created) / 1000;
   return seconds < wanted - 1 ? seconds : undefined;
 }
 
 /** The keys that end within so many days: for warnings, here and by whoever watches. */
-export function filterExpiringAccessKeys(
-  keys: readonly AccessKey[],
-  days: number,
-  now = Date.now(),
-): readonly AccessKey[] {
+export function filterExpiringApiKeys(keys: readonly ApiKey[], days: number, now = Date.now()): readonly ApiKey[] {
   return keys.filter(({ expires }) => expires !== undefined && expires - now < days * 86_400_000);
 }
 
 /** The keys that were replaced, and whose time beside their successors is over. */
-export function filterRotatedKeysDueForRevocation(keys: readonly AccessKey[], now = Date.now()): readonly AccessKey[] {
+export function listReplacedApiKeysToRevoke(keys: readonly ApiKey[], now = Date.now()): readonly ApiKey[] {
   const over = new Set(
     keys.filter(({ overlapEnds }) => overlapEnds !== undefined && overlapEnds <= now).map(({ replaces }) => replaces),
   );
@@ -329,7 +325,7 @@ const REPLICATION_POLL_INTERVAL_MS = 50;
 export async function awaitSecretIdReplication(
   session: ClusterSession,
   at: AuthRoleRef,
-  { accessor }: AccessKey,
+  { accessor }: ApiKey,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));

@@ -4,7 +4,7 @@ import { cidrSchema } from '../core/cidr.ts';
 import { parseYamlDocument } from '../core/documents/yaml.ts';
 import { readTextFile } from '../core/files/files.ts';
 import {
-  hasConsistentAuthMounts,
+  doRolesAgreeOnAuthMountConfig,
   createAuthRoleSchema,
   resourceNameSchema,
   durationSecondsSchema,
@@ -52,10 +52,10 @@ const role = createAuthRoleSchema(
   },
   '30d',
 );
-export type AccessRole = v.InferOutput<typeof role>;
+export type AuthRoleDefinition = v.InferOutput<typeof role>;
 
 /** What `quorate access setup` makes true on the server. */
-export const accessSchema = v.pipe(
+export const accessSetupFileSchema = v.pipe(
   v.strictObject({
     'name': resourceNameSchema,
     'network': v.optional(network, []),
@@ -63,7 +63,7 @@ export const accessSchema = v.pipe(
       v.optional(v.array(role), []),
       v.check((roles) => hasUniqueNames(roles.map((one) => one.name)), 'two roles have the same name'),
       v.check(
-        (roles) => hasConsistentAuthMounts(roles),
+        (roles) => doRolesAgreeOnAuthMountConfig(roles),
         'two roles on the same mount have different auth methods or issuers',
       ),
     ),
@@ -89,12 +89,12 @@ export const accessSchema = v.pipe(
     'set network for every approle and cert role, so that a leaked API key cannot be used elsewhere',
   ),
 );
-export type AccessSetup = v.InferOutput<typeof accessSchema>;
+export type AccessSetupFile = v.InferOutput<typeof accessSetupFileSchema>;
 
-export interface LoadedAccessSetup {
+export interface LoadedAccessSetupFile {
   /** The path of the file itself. */
   readonly file: string;
-  readonly setup: AccessSetup;
+  readonly setup: AccessSetupFile;
   readonly files: PemFileContents;
 }
 
@@ -102,10 +102,11 @@ export interface LoadedAccessSetup {
  * Relative paths in it start from its own folder.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
-export async function loadAccessSetup(file: string): Promise<LoadedAccessSetup> {
-  const setup = parseYamlDocument(await readTextFile(file), accessSchema, { file });
+export async function loadAccessSetupFile(file: string): Promise<LoadedAccessSetupFile> {
+  const setup = parseYamlDocument(await readTextFile(file), accessSetupFileSchema, { file });
   return { file: resolve(file), setup, files: await readAuthPemFiles(resolve(file), setup.roles) };
 }
 
 /** By path, what a role's login is. */
-export const listAuthRolePaths = ({ roles }: AccessSetup): ReadonlySet<string> => new Set(roles.map(getAuthRolePath));
+export const listAuthRolePaths = ({ roles }: AccessSetupFile): ReadonlySet<string> =>
+  new Set(roles.map(getAuthRolePath));

@@ -9,8 +9,8 @@ import {
   findObsoleteTransitTokenRoles,
   findUnmanagedEngine,
 } from './engines/unmanaged-and-obsolete-engines.ts';
-import { accessKeyAdminPolicyName, listRolesWithAccessKeys, rolePolicyName } from './auth-role-resources.ts';
-import { type AccessSetup, listAuthRolePaths } from './setup-file-schema.ts';
+import { apiKeyAdminPolicyName, listRolesWithApiKeys, rolePolicyName } from './auth-role-resources.ts';
+import { type AccessSetupFile, listAuthRolePaths } from './setup-file-schema.ts';
 
 const policiesOf = (login: ResponseFields): readonly string[] =>
   Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
@@ -22,7 +22,7 @@ const policiesOf = (login: ResponseFields): readonly string[] =>
  */
 export async function assertNoUnmanagedRoleChanges(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   changes: readonly ResourceChange[],
   signal: AbortSignal,
 ): Promise<void> {
@@ -64,9 +64,9 @@ export async function assertNoUnmanagedRoleChanges(
  * and the policy that the next file gives its name to.
  * @throws QuorateError `denied`, `server-error`, and as a request does.
  */
-export async function findObsoleteAccessResources(
+export async function findObsoleteAuthRolesAndPolicies(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
   const own = rolePolicyName(setup, '');
@@ -81,8 +81,8 @@ export async function findObsoleteAccessResources(
     (await session.list(folder, { signal }))
       .filter((name) => name.startsWith(own) && !wanted.has(name.slice(own.length)))
       .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
-  const keeper = accessKeyAdminPolicyName(setup);
-  const isKept = listRolesWithAccessKeys(setup).length > 0;
+  const keeper = apiKeyAdminPolicyName(setup);
+  const isKept = listRolesWithApiKeys(setup).length > 0;
   const policies = await session.list(listPath('listAclPolicies'), { signal });
   return [
     ...logins,

@@ -2,13 +2,13 @@ import { CommanderError } from 'commander';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { type Command, COMMON_OPTIONS, type CommandTableEntry, type ParsedArguments } from './command.ts';
 import { buildCommanderProgram } from './command-line/commander-program.ts';
-import { waitForSecretPipes } from './command-line/secret-pipes.ts';
+import { waitForPipedSecretInputs } from './command-line/secret-pipes.ts';
 import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-arguments.ts';
 import { createContext, type ProcessIo } from './command-context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { OutputFormat } from './terminal/terminal.ts';
-import { resetCliDetection } from '../vault/cluster/cli-name.ts';
+import { resetVaultOrBaoDetection } from '../vault/cluster/cli-name.ts';
 import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */
@@ -23,7 +23,7 @@ export async function runCommandLine(
   argv: readonly string[],
   streams: ProcessIo,
 ): Promise<number> {
-  resetCliDetection(streams.env);
+  resetVaultOrBaoDetection(streams.env);
   const end = argv.indexOf('--');
   const own = end === -1 ? argv : argv.slice(0, end);
   // What follows -- is another program, with its arguments.
@@ -32,7 +32,7 @@ export async function runCommandLine(
   const words = asksForHelp
     ? own.filter((word, index) => !HELP_FLAGS.has(word) && (index > 0 || word !== 'help'))
     : argv;
-  if (!asksForHelp && streams.stderr.isTTY) await waitForSecretPipes(own, streams.cwd);
+  if (!asksForHelp && streams.stderr.isTTY) await waitForPipedSecretInputs(own, streams.cwd);
 
   const path: string[] = [];
   let failure: number | undefined;
@@ -123,7 +123,9 @@ async function usageError(
   { table, words, path, forgotten }: UnparsedCommandLine,
 ): Promise<QuorateError> {
   const foreign =
-    path.length > 0 ? undefined : (await import('./command-line/vault-command-hints.ts')).suggestForVaultCommand(words);
+    path.length > 0
+      ? undefined
+      : (await import('./command-line/vault-command-hints.ts')).suggestEquivalentOfVaultCommand(words);
   const better = foreign ?? findSingleDashError(words);
   if (better !== undefined) return better;
   // Commander's guess at what was meant. Names of ours alone stand in it.

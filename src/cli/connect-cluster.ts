@@ -15,7 +15,7 @@ import {
 } from '../vault/cluster/environment-variables.ts';
 import type { PeerSettings, PodSettings } from '../vault/cluster/peer-settings.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
-import { getVaultVariableName } from '../vault/cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../vault/cluster/cli-name.ts';
 
 /** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
 export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {
@@ -120,7 +120,7 @@ async function chosenCluster(
   }
   if (surrounding === undefined || (choice.cluster ?? ADHOC_CLUSTER_NAME) !== ADHOC_CLUSTER_NAME) {
     throw new QuorateError('cluster-unknown', 'no cluster specified, and no quorate.yaml in the current folder', {
-      hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultVariableName('ADDR')}.`,
+      hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultEnvVariableName('ADDR')}.`,
     });
   }
   const settings = { ...readPeerSettingsFromEnv(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../core/errors.ts';
-import { writeSetupChangeRecord } from '../vault/setup/setup-change-records.ts';
+import { writePlannedVaultChangeRecord } from '../vault/setup/setup-change-records.ts';
 import type { CommandContext } from './command-context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 
@@ -9,7 +9,7 @@ import type { PeerSession } from '../vault/cluster/peer.ts';
  * @param command as people call it: `quorate db setup`.
  * @param paths what it will write or delete, as the API names it.
  */
-export async function recordPlannedSetupChanges(
+export async function recordPlannedVaultChanges(
   context: CommandContext,
   session: PeerSession,
   command: string,
@@ -23,7 +23,7 @@ export async function recordPlannedSetupChanges(
     );
   };
   try {
-    const missing = await writeSetupChangeRecord(config.records, session, { command, paths: [...paths] });
+    const missing = await writePlannedVaultChangeRecord(config.records, session, { command, paths: [...paths] });
     // Who follows no log here needs no advice on it.
     if (missing === 'denied' && config.watch.logs.length > 0) {
       warn('the token has no access to sys/audit and sys/audit-hash/*');

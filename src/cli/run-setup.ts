@@ -14,7 +14,7 @@ export interface ServerSetupPlan {
   readonly session: PeerSession;
   readonly changes: readonly ResourceChange[];
   readonly leftovers: readonly StaleResource[];
-  /** Receives the paths that will be written or deleted, after the confirmation: see `recordPlannedSetupChanges`. */
+  /** Receives the paths that will be written or deleted, after the confirmation: see `recordPlannedVaultChanges`. */
   readonly announce: (paths: readonly string[]) => Promise<void>;
   readonly also?: ApplyChangesOptions['also'];
 }
@@ -60,7 +60,7 @@ export async function findStaleResourcesIfPermitted<T>(
  * @returns the exit status: 5 if a check found a difference, or if manual steps are still needed.
  * @throws QuorateError as `agree`, `deleteStaleResources`, `applyResourceChanges`, `prepare` and `finish`.
  */
-export async function runSetup(context: CommandContext, run: SetupRun): Promise<number> {
+export async function applyVaultSetupFile(context: CommandContext, run: SetupRun): Promise<number> {
   const { output } = context;
   const { targets, again, waiting = [] } = run;
   const count = targets.flatMap(pendingPaths).length;

@@ -104,7 +104,7 @@ export type AuthMethodSettings<M extends AuthMethod> = Extract<AuthSettings, { r
 const FILES = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
 
 /** The same with its files named absolutely; relative ones start from `folder`. */
-export function resolveAuthPaths(auth: AuthSettings, folder: string): AuthSettings {
+export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSettings {
   const absolute: Record<string, unknown> = { ...auth };
   for (const key of FILES) {
     const value = absolute[key];
@@ -131,7 +131,7 @@ export function parseLoginOption(line: string, folder: string, option = '--login
     settings[key] = value;
   }
   const result = v.safeParse(authSchema, settings);
-  if (result.success) return resolveAuthPaths(result.output, folder);
+  if (result.success) return resolveAuthFilePaths(result.output, folder);
   const faults = result.issues.map(({ path: at, kind, message }) => {
     const own = kind === 'validation' ? message : 'missing, or not valid for this auth method';
     const [key] = at ?? [];

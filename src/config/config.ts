@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { edgeSchema } from './edge.ts';
+import { edgeProxySchema } from './edge.ts';
 import { kubernetesSchema, tlsServerNameSchema } from './kubernetes.ts';
-import { authSchema, filePathSchema, resolveAuthPaths } from './auth-methods.ts';
+import { authSchema, filePathSchema, resolveAuthFilePaths } from './auth-methods.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readTextFile } from '../core/files/files.ts';
 import { parseYamlDocument } from '../core/documents/yaml.ts';
-import { watchSchema, resolveWatchPaths } from './watch.ts';
-import { hasUniqueNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
+import { auditWatchSchema, resolveAuditWatchFilePaths } from './watch.ts';
+import { hasUniqueMpcNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 
 /** The name that is looked for in the working folder when no `--config` is given. */
 export const CONFIG_FILE = 'quorate.yaml';
@@ -116,7 +116,7 @@ export const configSchema = v.pipe(
       v.pipe(
         v.record(walletIdentifierSchema, wallet),
         v.check(
-          (wallets) => hasUniqueNodeNames(wallets),
+          (wallets) => hasUniqueMpcNodeNames(wallets),
           'two MPC nodes would get the same Vault policy and role names (WALLET-NODE, WALLET-NODE-operator): rename one',
         ),
       ),
@@ -125,8 +125,8 @@ export const configSchema = v.pipe(
     /** The names of each person who has several, for the separation proof. */
     people: v.optional(v.array(v.pipe(v.array(v.pipe(v.string(), v.minLength(1))), v.minLength(2))), []),
     /** The proxies in front of each cluster that has some, by its name. */
-    edge: v.optional(v.record(name, edgeSchema), {}),
-    watch: v.optional(watchSchema, {}),
+    edge: v.optional(v.record(name, edgeProxySchema), {}),
+    watch: v.optional(auditWatchSchema, {}),
     records: v.optional(filePathSchema, 'records'),
   }),
   v.check(
@@ -165,7 +165,7 @@ export async function loadConfig(file: string): Promise<Config> {
   const wallets = Object.fromEntries(
     Object.entries(config.wallets).map(([key, one]) => [key, { ...one, nodes: withAbsoluteLogins(one.nodes, folder) }]),
   );
-  const watch = resolveWatchPaths(config.watch, folder);
+  const watch = resolveAuditWatchFilePaths(config.watch, folder);
   const records = resolve(folder, config.records);
   return { ...config, clusters, wallets, watch, records, file: resolve(file), folder, text };
 }
@@ -202,13 +202,13 @@ function withAbsoluteLogins(nodes: WalletConfig['nodes'], folder: string): Walle
   return Object.fromEntries(
     Object.entries(nodes).map(([key, { auth, ...node }]) => [
       key,
-      auth === undefined ? node : { ...node, auth: resolveAuthPaths(auth, folder) },
+      auth === undefined ? node : { ...node, auth: resolveAuthFilePaths(auth, folder) },
     ]),
   );
 }
 
 function withAbsolutePaths(cluster: ClusterConfig, folder: string): ClusterConfig {
-  const absolute = { ...cluster, auth: resolveAuthPaths(cluster.auth, folder) };
+  const absolute = { ...cluster, auth: resolveAuthFilePaths(cluster.auth, folder) };
   for (const key of ['ca', 'client-certificate', 'client-key', 'roster'] as const) {
     const value = cluster[key];
     if (value !== undefined) absolute[key] = resolve(folder, value);

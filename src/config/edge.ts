@@ -98,7 +98,7 @@ const pods = v.strictObject({
   ),
 });
 
-export const edgeSchema = v.strictObject({
+export const edgeProxySchema = v.strictObject({
   /** The addresses from which the proxies reach the servers. */
   'proxies': v.optional(v.array(ip), []),
   /** Where the proxies listen; without it on all their addresses. */
@@ -139,4 +139,4 @@ export const edgeSchema = v.strictObject({
   ),
 });
 
-export type EdgeConfig = v.InferOutput<typeof edgeSchema>;
+export type EdgeProxyConfig = v.InferOutput<typeof edgeProxySchema>;

@@ -45,7 +45,7 @@ const copy = v.pipe(
 const MAX_CUSTODIANS = 32;
 const MAX_COPIES = 8;
 
-export const backupSchema = v.pipe(
+export const walletBackupSchema = v.pipe(
   v.strictObject({
     /** With 1, a single custodian and a copy of the backup would be enough to read the share. */
     threshold: v.pipe(v.number(), v.integer(), v.minValue(2)),
@@ -63,7 +63,7 @@ export const backupSchema = v.pipe(
   ),
 );
 
-export type BackupConfig = v.InferOutput<typeof backupSchema>;
+export type WalletBackupConfig = v.InferOutput<typeof walletBackupSchema>;
 export type BackupCustodian = v.InferOutput<typeof custodian>;
 
 /** The values by which two entries are recognised as one person: the name, and each key. */

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
 import { DURATION_PATTERN } from '../core/duration.ts';
-import { backupSchema, regionNameSchema } from './wallet-backup.ts';
+import { walletBackupSchema, regionNameSchema } from './wallet-backup.ts';
 
 /** What `quorate.yaml` says of wallets: who their nodes are, where each keeps its share, and how it gets there. */
 
@@ -104,7 +104,7 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
           ),
           /** Where the node and its cluster are. Default: the cluster's name. */
           'region': v.optional(regionNameSchema),
-          'backup': v.optional(backupSchema),
+          'backup': v.optional(walletBackupSchema),
           /** Its root certificate for TLS between the nodes, as `quorate node tls --root` prints it. */
           'tls-root': v.optional(
             v.pipe(
@@ -145,17 +145,17 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
  * Whether each name that is made of a wallet's and a node's (policies, roles, namespaces) stands for one thing: `a-b` and
  * `c` make the same as `a` and `b-c`.
  */
-export function hasUniqueNodeNames(wallets: Readonly<Record<string, { readonly nodes: object }>>): boolean {
+export function hasUniqueMpcNodeNames(wallets: Readonly<Record<string, { readonly nodes: object }>>): boolean {
   const names = Object.entries(wallets).flatMap(([wallet, { nodes }]) =>
     Object.keys(nodes).flatMap((node) => [`${wallet}-${node}`, `${wallet}-${node}-operator`]),
   );
   return new Set(names).size === names.length;
 }
 
-export type NodeRoleConfig = v.InferOutput<typeof role>;
+export type MpcNodeAuthRoleConfig = v.InferOutput<typeof role>;
 
 /** What a node's `auth` may say; which of it depends on the method. */
-export interface NodeAuth {
+export interface MpcNodeAuthSettings {
   readonly 'method': string;
   readonly 'mount'?: string | undefined;
   readonly 'role'?: string | undefined;
@@ -171,10 +171,13 @@ interface NodeLogin {
 }
 
 /** The login of a node of a wallet: as its `role` says, then its `auth`, where that is of the same method. */
-export function resolveNodeAuth(
+export function resolveMpcNodeAuth(
   wallet: string,
   node: string,
-  { role: given, auth }: { readonly role?: NodeRoleConfig | undefined; readonly auth?: NodeAuth | undefined },
+  {
+    role: given,
+    auth,
+  }: { readonly role?: MpcNodeAuthRoleConfig | undefined; readonly auth?: MpcNodeAuthSettings | undefined },
 ): NodeLogin | undefined {
   const method = given?.method ?? auth?.method;
   if (method === undefined) return undefined;
@@ -187,5 +190,5 @@ export function resolveNodeAuth(
 }
 
 /** What a node names itself by to its AppRole: no secret, and the same in its setup and in its unit. */
-export const resolveAppRoleId = (wallet: string, node: string, auth: NodeAuth | undefined): string =>
+export const resolveMpcNodeAppRoleId = (wallet: string, node: string, auth: MpcNodeAuthSettings | undefined): string =>
   (auth?.method === 'approle' ? auth['role-id'] : undefined) ?? `${wallet}-${node}`;

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
-import { authSchema, filePathSchema, resolveAuthPaths } from './auth-methods.ts';
+import { authSchema, filePathSchema, resolveAuthFilePaths } from './auth-methods.ts';
 
 /** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
 
@@ -59,7 +59,7 @@ const rule = v.strictObject({
   next: text,
 });
 
-export const watchSchema = v.strictObject({
+export const auditWatchSchema = v.strictObject({
   'logs': v.optional(v.array(filePathSchema), []),
   /** How to log in, to be told of API keys that are about to expire; all else needs no login. */
   'auth': v.optional(authSchema),
@@ -91,17 +91,17 @@ export const watchSchema = v.strictObject({
   ),
 });
 
-export type WatchConfig = v.InferOutput<typeof watchSchema>;
-export type WatchException = WatchConfig['exceptions'][number];
-export type CustomAlertRule = WatchConfig['rules'][number];
+export type AuditWatchConfig = v.InferOutput<typeof auditWatchSchema>;
+export type AlertSuppressionRule = AuditWatchConfig['exceptions'][number];
+export type CustomAlertRule = AuditWatchConfig['rules'][number];
 
 /** The same with its files named absolutely; relative ones start from `folder`. */
-export function resolveWatchPaths(watch: WatchConfig, folder: string): WatchConfig {
+export function resolveAuditWatchFilePaths(watch: AuditWatchConfig, folder: string): AuditWatchConfig {
   const { logs, auth, alertmanager, ...rest } = watch;
   const absolute = {
     ...rest,
     logs: logs.map((log) => resolve(folder, log)),
-    ...(auth === undefined ? {} : { auth: resolveAuthPaths(auth, folder) }),
+    ...(auth === undefined ? {} : { auth: resolveAuthFilePaths(auth, folder) }),
   };
   if (alertmanager === undefined) return absolute;
   const { address, ca, 'token-file': token } = alertmanager;

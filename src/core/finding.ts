@@ -19,22 +19,25 @@ export interface Finding {
 }
 
 /** Identifies a check. A string is a code. */
-export type CheckId = string | Pick<Finding, 'code' | 'subject'>;
+export type DiagnosticCheckId = string | Pick<Finding, 'code' | 'subject'>;
 
-export function createFinding(severity: Severity, check: CheckId, message: string, fix?: string): Finding {
+export function createFinding(severity: Severity, check: DiagnosticCheckId, message: string, fix?: string): Finding {
   const id = typeof check === 'string' ? { code: check } : check;
   return { ...id, severity, message, ...omitUndefined({ fix }) };
 }
 
 /** Identifies a check of a named object, which is displayed as `token "a"`. */
-export const createNamedCheckId = (code: string, name: string): CheckId => ({ code, subject: `${code} "${name}"` });
+export const createCheckIdForObject = (code: string, name: string): DiagnosticCheckId => ({
+  code,
+  subject: `${code} "${name}"`,
+});
 
-export const okFinding = (check: CheckId, message: string): Finding => createFinding('ok', check, message);
+export const okFinding = (check: DiagnosticCheckId, message: string): Finding => createFinding('ok', check, message);
 
-export const warningFinding = (check: CheckId, message: string, fix?: string): Finding =>
+export const warningFinding = (check: DiagnosticCheckId, message: string, fix?: string): Finding =>
   createFinding('warning', check, message, fix);
 
-export const errorFinding = (check: CheckId, message: string, fix?: string): Finding =>
+export const errorFinding = (check: DiagnosticCheckId, message: string, fix?: string): Finding =>
   createFinding('error', check, message, fix);
 
 export const isErrorFinding = ({ severity }: Finding): boolean => severity === 'error';

@@ -42,12 +42,12 @@ function escape(text: string): string {
 }
 
 /** Text in the type that digests and requests are read in. */
-export function renderCode(text: string | undefined): Html | undefined {
+export function renderHtmlCode(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<code>${text}</code>`;
 }
 
 /** A short value, such as a date or a name, that a table must not break across lines. */
-export function renderNoWrap(text: string | undefined): Html | undefined {
+export function renderNoWrapHtmlSpan(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<span class="unbroken">${text}</span>`;
 }
 

@@ -10,11 +10,11 @@ import {
 import { revokeAndWipeLeaseToken, type LeaseOwnerToken } from './child-token.ts';
 import type { CredentialState, JobCredential, CredentialLifetime, RevocationResult } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';
-import { type RenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
+import { type LeaseRenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
 import type { LeasedSecretSource } from './leased-secret.ts';
 import type { AutoRenewedToken } from './login.ts';
 import type { CredentialProviderContext } from './credential-provider-context.ts';
-import { AutoRenewer } from './renewer.ts';
+import { TokenOrLeaseRenewer } from './renewer.ts';
 import {
   awaitLeaseRevoked,
   describeRevocation,
@@ -32,7 +32,7 @@ export interface LeasedSecretsEngine<T extends { readonly lease: Lease }> extend
   readonly tokenRole?: string;
   /** True if the secret may have no lease, so that a token that cannot revoke one may request it. */
   readonly isLeaseOptional?: boolean;
-  readonly explainRenewal?: RenewalErrorMapper;
+  readonly explainRenewal?: LeaseRenewalErrorMapper;
   readonly isRefusal?: (message: string) => boolean;
 }
 
@@ -52,8 +52,8 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
   readonly #engine: LeasedSecretsEngine<T>;
   readonly #context: CredentialProviderContext;
   readonly #login: AutoRenewedToken;
-  readonly #leaseRenewer: AutoRenewer;
-  readonly #tokenRenewer: AutoRenewer;
+  readonly #leaseRenewer: TokenOrLeaseRenewer;
+  readonly #tokenRenewer: TokenOrLeaseRenewer;
 
   /** Takes ownership of `token` and `login`. */
   constructor(
@@ -70,14 +70,14 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     this.#login = login;
     const { lease } = secret;
     const never = { firstDelayMs: Infinity };
-    this.#tokenRenewer = new AutoRenewer({
+    this.#tokenRenewer = new TokenOrLeaseRenewer({
       subject: `the token for ${engine.name}`,
       expiresAt: Date.now() + token.ttlMs,
       ...(token.renewable ? {} : never),
       renew: (options) => renewOwnToken(token.session, token.ttlMs, options),
       warn: context.warn,
     });
-    this.#leaseRenewer = new AutoRenewer({
+    this.#leaseRenewer = new TokenOrLeaseRenewer({
       subject: `the lease of ${engine.name}`,
       expiresAt: lease.id === '' ? Infinity : lease.expires,
       ...(lease.renewable && token.renewalObstacle === undefined ? {} : never),

@@ -12,7 +12,7 @@ import {
   type VaultTokenSession,
   tryRevokeOwnToken,
 } from '../vault/auth/token-lifecycle.ts';
-import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
+import type { JobVaultLogin, AutoRenewedToken } from './login.ts';
 
 /** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */
 export interface LeaseOwnerToken {
@@ -139,14 +139,14 @@ export async function createChildToken(
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw agentOverridesTokenError('an idempotency key');
+  if (child === 'substituted') throw vaultAgentOverridesTokenError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function agentOverridesTokenError(feature: string): QuorateError {
+export function vaultAgentOverridesTokenError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,
@@ -158,7 +158,7 @@ export function agentOverridesTokenError(feature: string): QuorateError {
 
 interface SelectRequest extends ChildTokenRequest {
   readonly login: AutoRenewedToken;
-  readonly jobLogin: JobAuthenticator;
+  readonly jobLogin: JobVaultLogin;
 }
 
 /** The requests for the credential, its target and its revocation. */

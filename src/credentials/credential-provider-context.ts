@@ -1,9 +1,9 @@
-import type { JobAuthenticator } from './login.ts';
+import type { JobVaultLogin } from './login.ts';
 import type { PrivateFolder } from './private-temp-folder.ts';
 
 /** The services and settings that all providers of a run share. */
 export interface CredentialProviderContext {
-  readonly login: JobAuthenticator;
+  readonly login: JobVaultLogin;
   /** Creates the run's private folder at the first call. */
   readonly folder: () => Promise<PrivateFolder>;
   readonly idempotencyKey: string | undefined;

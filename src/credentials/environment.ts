@@ -10,7 +10,7 @@ const MAX_VARIABLE_BYTES = 128 * 1024;
  * @throws QuorateError `usage` if two credentials set one variable; `program-missing` (126) for a value that no variable
  *   can hold.
  */
-export function buildEnvironment(
+export function buildChildProcessEnvironment(
   callers: Readonly<Record<string, string>>,
   credentials: readonly Pick<JobCredential, 'name' | 'variables' | 'overriddenBy'>[],
   plain: ReadonlyMap<string, string> = new Map(),

@@ -16,7 +16,7 @@ import {
 const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
 
 /** What a setup makes for it. */
-export const idempotencyStoreResources = (): readonly VaultResource[] => [
+export const idempotencyStoreVaultResources = (): readonly VaultResource[] => [
   { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
   // What a record replaces is lost; a writer must know what it replaces.
   createVaultResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
@@ -26,7 +26,7 @@ export const idempotencyStoreResources = (): readonly VaultResource[] => [
 const OWN = '{{identity.entity.id}}';
 
 /** What a login needs to keep records: it reaches those of its own identity, and no other. */
-export const idempotencyStoreRules = (): readonly PolicyRule[] => [
+export const idempotencyStorePolicyRules = (): readonly PolicyRule[] => [
   [`${STORE.kv}/data/${OWN}/*`, 'create', 'update', 'read'],
   [`${STORE.kv}/metadata/${OWN}`, 'list'],
   [`${STORE.kv}/metadata/${OWN}/*`, 'read', 'list', 'delete'],
@@ -44,7 +44,7 @@ export interface IdempotencyEntry {
 }
 
 /** Version 0 where nothing was ever written. */
-export interface VersionedIdempotencyEntry {
+export interface IdempotencyEntryWithKvVersion {
   readonly version: number;
   readonly entry: IdempotencyEntry | undefined;
 }
@@ -90,7 +90,7 @@ export class IdempotencyStore {
   }
 
   /** @throws QuorateError as `readKvV2Entry`. */
-  async read(): Promise<VersionedIdempotencyEntry> {
+  async read(): Promise<IdempotencyEntryWithKvVersion> {
     const { version, data } = await readKvV2Entry(this.#caller, this.#place);
     if (data === undefined) return { version, entry: undefined };
     const { state, claim, box } = data as ResponseFields;

@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core
 import { computeBackoffMs, systemClock } from '../core/retry.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
-import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
+import { type IdempotencyEntry, IdempotencyStore, type IdempotencyEntryWithKvVersion } from './idempotency-store.ts';
 import type { SecretsEngineRoleRequest } from './parse-role-option.ts';
 
 type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
@@ -44,7 +44,7 @@ export class IdempotencyKey {
     signal?: AbortSignal,
   ): Promise<(Omit<IdempotencyEntry, 'box'> & { content: ResponseFields }) | undefined> {
     const store = (this.#store ??= await this.#open());
-    let stored: VersionedIdempotencyEntry = await store.read();
+    let stored: IdempotencyEntryWithKvVersion = await store.read();
     for (let since = Date.now(); stored.entry?.state === 'claimed' && Date.now() - since < waitMs;) {
       await systemClock.sleep(POLL_INTERVAL_MS, signal);
       if (signal?.aborted === true) {
@@ -77,7 +77,7 @@ export class IdempotencyKey {
 }
 
 /** One attempt to issue a credential. */
-export interface IdempotentIssueAttempt<T> {
+export interface CredentialIssuanceAttempt<T> {
   /** Stored before `issue`, so that the next job can clean up after a crash. */
   readonly content?: object | undefined;
   /** @param id the ID under which `content` is stored; empty if it is not. */
@@ -87,12 +87,12 @@ export interface IdempotentIssueAttempt<T> {
 }
 
 /** The steps by which one kind of credential is issued at most once for a key. */
-export interface IdempotentIssueSteps<T> {
+export interface IdempotentIssuanceCallbacks<T> {
   /** Returns the stored credential if it is still valid. */
   restore(content: ResponseFields): Promise<T | undefined>;
-  claim(): IdempotentIssueAttempt<T> | Promise<IdempotentIssueAttempt<T>>;
+  claim(): CredentialIssuanceAttempt<T> | Promise<CredentialIssuanceAttempt<T>>;
   /** Handles the claim of another job: either continues it, or revokes its remains and returns undefined. */
-  readonly takeOver?: (content: ResponseFields) => Promise<IdempotentIssueAttempt<T> | undefined>;
+  readonly takeOver?: (content: ResponseFields) => Promise<CredentialIssuanceAttempt<T> | undefined>;
   /** The time to wait for another job before taking over its claim. Default 0. */
   readonly claimWaitMs?: number;
   serialize(credential: T): object;
@@ -112,9 +112,9 @@ const LOST_REPLY_BACKOFF = { firstDelayMs: 500, maxDelayMs: 8_000 };
  * @param key undefined to issue without storing.
  * @throws QuorateError `idempotency-busy`, `usage` (the token has no entity), `cancelled`; as `issuance`.
  */
-export async function issueIdempotently<T>(
+export async function issueCredentialIdempotently<T>(
   key: IdempotencyKey | undefined,
-  issuance: IdempotentIssueSteps<T>,
+  issuance: IdempotentIssuanceCallbacks<T>,
 ): Promise<T> {
   const { signal } = issuance;
   for (let [round, lostReplies] = [0, 0]; round < MAX_ROUNDS + lostReplies; round += 1) {

@@ -8,12 +8,12 @@ import {
   useLoginTokenAsLeaseOwner,
   MAX_TOKEN_TTL_MS,
   selectLeaseOwnerToken,
-  agentOverridesTokenError,
+  vaultAgentOverridesTokenError,
 } from './child-token.ts';
 import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
 import { issueLeasedSecret } from './leased-secret.ts';
-import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
+import type { JobVaultLogin, AutoRenewedToken } from './login.ts';
 import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from './credential-provider-context.ts';
 
 /** Returns a function that issues the engine's next secret. It throws QuorateError as `issueLeasedSecret`. */
@@ -76,7 +76,7 @@ async function resumeToken(
   if (token.secret === undefined) return token;
   try {
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(token.session, options)))
-      throw agentOverridesTokenError('an idempotency key');
+      throw vaultAgentOverridesTokenError('an idempotency key');
     const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {
@@ -102,7 +102,7 @@ async function resumeLease({ session }: LeaseOwnerToken, lease: Lease, options: 
  * @param last the login of the old lease.
  */
 async function logInForReplacement(
-  jobLogin: JobAuthenticator,
+  jobLogin: JobVaultLogin,
   last: AutoRenewedToken | undefined,
   oldExpiry: number,
   options: VaultRequestOptions,

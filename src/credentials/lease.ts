@@ -77,7 +77,7 @@ function readLease({ body }: VaultResponse, sentAt: number): Lease {
 }
 
 /** Translates a failed renewal into an engine's own error, if it has one. */
-export type RenewalErrorMapper = (reply: VaultResponse, id: string) => QuorateError | undefined;
+export type LeaseRenewalErrorMapper = (reply: VaultResponse, id: string) => QuorateError | undefined;
 
 /**
  * Extends a lease to `increment` seconds from now, or to its maximum. 0 asks for the role's TTL.
@@ -89,7 +89,7 @@ export async function renewLease(
   id: string,
   increment: number,
   options: VaultRequestOptions,
-  explain?: RenewalErrorMapper,
+  explain?: LeaseRenewalErrorMapper,
 ): Promise<{ readonly lease: Lease; readonly capped: boolean }> {
   const sentAt = Date.now();
   const body = { lease_id: id, increment };

@@ -4,7 +4,7 @@ import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { VaultTokenSession } from '../vault/auth/token-lifecycle.ts';
 import { revokeAndWipeLeaseToken, type LeaseOwnerToken, createChildTokenHandle } from './child-token.ts';
-import { type IdempotencyKey, issueIdempotently } from './idempotency.ts';
+import { type IdempotencyKey, issueCredentialIdempotently } from './idempotency.ts';
 import { type Lease, lookUpLease } from './lease.ts';
 import { revokeLease } from './revoke.ts';
 
@@ -43,14 +43,14 @@ const DISCARD_TIMEOUT_MS = 10_000;
 /**
  * Issues a secret on a new token. The token is stored as the claim before the secret is requested, so after a crash or a
  * lost reply, revoking the token also revokes a secret that was never received.
- * @throws QuorateError as `issueIdempotently` and `source.request`.
+ * @throws QuorateError as `issueCredentialIdempotently` and `source.request`.
  */
 export function issueLeasedSecret<T extends { readonly lease: Lease }>(
   source: LeasedSecretSource<T>,
   { session, key, createToken, replacing, options }: LeaseIssuance,
 ): Promise<LeasedSecret<T>> {
   const serializeToken = (token: LeaseOwnerToken | undefined): object => ({ token: token?.secret?.exposeText() });
-  return issueIdempotently<LeasedSecret<T>>(key, {
+  return issueCredentialIdempotently<LeasedSecret<T>>(key, {
     signal: options.signal,
     claimWaitMs: IDEMPOTENCY_LOCK_WAIT_MS,
     async restore(content) {
@@ -68,7 +68,7 @@ export function issueLeasedSecret<T extends { readonly lease: Lease }>(
       return undefined;
     },
     async takeOver(content) {
-      await revokeCrashedJobToken(session, content);
+      await revokeTokenLeftByCrashedJob(session, content);
       return undefined;
     },
     async claim() {
@@ -104,7 +104,7 @@ export function loadStoredChildToken(
  * Revokes the token of a dead job's claim, and with it any secret that the job requested.
  * @throws QuorateError `idempotency-busy` if the token is not known to be revoked.
  */
-export async function revokeCrashedJobToken(session: VaultTokenSession, content: ResponseFields): Promise<void> {
+export async function revokeTokenLeftByCrashedJob(session: VaultTokenSession, content: ResponseFields): Promise<void> {
   const token = loadStoredChildToken(session, content);
   if (token === undefined || (await revokeAndWipeLeaseToken(token))) return;
   throw new QuorateError(

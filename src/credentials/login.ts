@@ -8,7 +8,7 @@ import {
   type VaultTokenSession,
   tryRevokeOwnToken,
 } from '../vault/auth/token-lifecycle.ts';
-import { AutoRenewer } from './renewer.ts';
+import { TokenOrLeaseRenewer } from './renewer.ts';
 
 /** Jobs that end sooner need no renewal. */
 const FIRST_RENEWAL_MS = 1_000;
@@ -22,7 +22,7 @@ export class AutoRenewedToken {
   /** Whether quorate created the token. */
   readonly own: boolean;
   readonly accessor: string | undefined;
-  readonly renewer: AutoRenewer;
+  readonly renewer: TokenOrLeaseRenewer;
   readonly #warn: (text: string) => void;
   #users = 1;
 
@@ -31,7 +31,7 @@ export class AutoRenewedToken {
     this.own = own;
     this.accessor = accessor;
     this.#warn = warn;
-    this.renewer = new AutoRenewer({
+    this.renewer = new TokenOrLeaseRenewer({
       subject: "quorate's token",
       expiresAt: Infinity,
       firstDelayMs: FIRST_RENEWAL_MS,
@@ -74,7 +74,7 @@ export class AutoRenewedToken {
 }
 
 /** The authentication of one run, which lasts as long as the program. */
-export class JobAuthenticator {
+export class JobVaultLogin {
   /** Logs in again when the server rejects the token. */
   readonly session: VaultTokenSession;
   readonly #logins: Reauthenticator<AutoRenewedToken>;

@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const MIN_EXTENSION_MS = 1_500;
 
 /** Renews a token or a lease at half of its TTL. Failures are reported and retried until the server's answer is final. */
-export class AutoRenewer {
+export class TokenOrLeaseRenewer {
   /** Milliseconds since 1970. */
   expiresAt: number;
   /** Whether the expiry has stopped moving. */

@@ -2,7 +2,7 @@ import { QuorateError } from '../core/errors.ts';
 import { getVaultCliName } from '../vault/cluster/cli-name.ts';
 
 /** Names one field of a secret, or all of its fields, and says how the program gets them. */
-export interface SecretSelector {
+export interface SecretFieldSelector {
   readonly path: string;
   readonly field: string | undefined;
   /** The variable; by default it is derived from the field. */
@@ -19,15 +19,15 @@ export interface SecretSelector {
 }
 
 /** A field within the value of a variable. */
-export type SecretReference = SecretSelector & { readonly field: string };
+export type SecretReference = SecretFieldSelector & { readonly field: string };
 
 /** The value of a variable, as text and references. */
-export type VariableTemplate = readonly (string | SecretReference)[];
+export type EnvValueWithSecretReferences = readonly (string | SecretReference)[];
 
 const SCHEME = 'kv://';
 export const VARIABLE_NAME_PATTERN = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
-type Settings = Omit<SecretSelector, 'path' | 'field' | 'name'>;
+type Settings = Omit<SecretFieldSelector, 'path' | 'field' | 'name'>;
 
 /** Each parser returns undefined for an invalid value. */
 const SETTINGS: Readonly<Record<string, (value: string) => Settings | undefined>> = {
@@ -60,7 +60,10 @@ function splitSettings(text: string): readonly [rest: string, settings: Settings
  * `{{ kv://secret/app/password }}`.
  * @returns undefined if it has no reference. @throws QuorateError `document-invalid`.
  */
-export function parseVariableTemplate(name: string, value: string): VariableTemplate | undefined {
+export function parseEnvValueWithSecretReferences(
+  name: string,
+  value: string,
+): EnvValueWithSecretReferences | undefined {
   if (value.startsWith(SCHEME)) return [parseReference(name, value)];
   const parts: (string | SecretReference)[] = [];
   let from = 0;
@@ -89,7 +92,7 @@ const invalidReference = (name: string, hint: string): QuorateError =>
   new QuorateError('document-invalid', `${name} does not refer to a field of a KV secret`, { hint });
 
 /** Parses `PATH`, `PATH#FIELD` or `PATH#FIELD=NAME`, followed by settings. @throws QuorateError `usage`. */
-export function parseSecretSelector(text: string, option = '--kv'): SecretSelector {
+export function parseSecretSelector(text: string, option = '--kv'): SecretFieldSelector {
   const [rest, settings] = splitSettings(text) ?? [];
   if (rest === undefined)
     throw new QuorateError('usage', `${option} has an invalid or repeated setting`, { hint: SETTINGS_HINT });
@@ -115,7 +118,7 @@ const isPath = (path: string): boolean =>
  * Replaces `$NAME` and `${NAME}` in a path. An unset name stays as it is, because `$` is valid in a path.
  * @throws QuorateError `usage` if a value is empty, or would lead out of the path.
  */
-export function expandPathVariables<S extends SecretSelector>(
+export function expandPathVariables<S extends SecretFieldSelector>(
   selector: S,
   env: ReadonlyMap<string, string>,
   onUnset: (name: string) => void,
@@ -145,7 +148,7 @@ const UNSAFE =
 const UNSAFE_LOWER_CASE = /^(?:npm_config_.*|(?:https?|all)_proxy)$/;
 
 /** Derives a variable's name from a field: `db-password` becomes DB_PASSWORD. @throws QuorateError `usage`. */
-export function deriveVariableName({ path, field, prefix = '', keepsNames }: Omit<SecretReference, 'name'>): string {
+export function deriveEnvVariableName({ path, field, prefix = '', keepsNames }: Omit<SecretReference, 'name'>): string {
   const name = prefix + (keepsNames === true ? field : field.toUpperCase().replaceAll(/[^A-Z0-9_]/g, '_'));
   if (!/^[A-Za-z_][\w.-]*$/.test(name) || !/[A-Za-z]/.test(name)) {
     throw new QuorateError(

@@ -85,7 +85,7 @@ export function getEnableScramCommand({ mount, name, target, settings }: Databas
 }
 
 /** A role of the connection: the first that it names, else one that the server lists. Undefined where there is none to see. */
-export async function findConnectionRole(
+export async function findRoleForDatabaseConnection(
   caller: VaultSession,
   { mount, name, allowedRoles }: DatabaseConnectionConfig,
   signal: AbortSignal,

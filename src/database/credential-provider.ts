@@ -10,25 +10,25 @@ import type {
 import { createLeaseIssuer } from '../credentials/lease-issuer.ts';
 import type { CredentialProviderContext } from '../credentials/credential-provider-context.ts';
 import type { DatabaseAddress } from './drivers/database.ts';
-import { databaseIdempotencyKey, createDatabaseLeaseSource } from './idempotency.ts';
+import { databaseIdempotencyKey, createDatabaseLeasedSecretSource } from './idempotency.ts';
 import { type DatabaseCredential, explainDatabaseRenewalError, issueDatabaseCredential } from './lease.ts';
 import { listConflictingDatabaseVariables } from './output/environment.ts';
 import {
   type CredentialFields,
   toCredentialFields,
-  type VariableMapping,
+  type EnvVariableToFieldMap,
   listValuesToMask,
   buildCredentialVariables,
 } from './output/fields.ts';
 import type { CredentialFileKind, CredentialFolder } from './output/credential-files.ts';
 import {
   buildDatabaseLeaseReport,
-  describeLateRevocation,
+  describeRevocationAtEndOfRun,
   type DatabaseLeaseReport,
   leaseReportToRevocationResult,
 } from './lease-report.ts';
 import { isPermanentDatabaseError } from './classify-errors.ts';
-import { type ReachableDatabase, revokeDatabaseUser } from './revoke.ts';
+import { type DatabaseLoginTarget, revokeDatabaseUser } from './revoke.ts';
 import { databaseTokenRoleName } from './token-role.ts';
 
 /** A role of the database engine, and the form in which the program gets its credentials. */
@@ -37,7 +37,7 @@ export interface DatabaseCredentialSpec {
   readonly role: string;
   /** Undefined if nothing needs the database's address. No credential is requested before it settles. */
   readonly target: Promise<DatabaseAddress | undefined>;
-  readonly mapping: (target: DatabaseAddress | undefined) => Promise<VariableMapping>;
+  readonly mapping: (target: DatabaseAddress | undefined) => Promise<EnvVariableToFieldMap>;
   /** Put in front of every variable's name. */
   readonly prefix: string;
   readonly file: { readonly kind: CredentialFileKind; readonly folder: () => Promise<CredentialFolder> } | undefined;
@@ -46,7 +46,7 @@ export interface DatabaseCredentialSpec {
   /** Whether the database itself has to confirm the revocation. */
   readonly prove: boolean;
   /** The address at which quorate logs in itself, if it is known. */
-  readonly place: () => Promise<ReachableDatabase | undefined>;
+  readonly place: () => Promise<DatabaseLoginTarget | undefined>;
   /** Receives the full report of the program's last credential. */
   readonly onReceipt?: ((receipt: DatabaseLeaseReport) => void) | undefined;
 }
@@ -59,7 +59,7 @@ export function createDatabaseCredentialProvider(
   const { mount, role, prove, place } = spec;
   const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
   const name = `${mount}/${role}`;
-  const source = createDatabaseLeaseSource(mount, role);
+  const source = createDatabaseLeasedSecretSource(mount, role);
   const issueLease = createLeaseIssuer<DatabaseCredential>(
     {
       ...source,
@@ -96,7 +96,7 @@ export function createDatabaseCredentialProvider(
     if (isLast) spec.onReceipt?.(receipt);
     const revocation = leaseReportToRevocationResult(receipt);
     if (receipt.revoked !== null) return revocation;
-    return active.withRecheck(revocation, (later) => describeLateRevocation(receipt, later));
+    return active.withRecheck(revocation, (later) => describeRevocationAtEndOfRun(receipt, later));
   };
 
   return async (options) => {
@@ -147,7 +147,7 @@ async function prepareDelivery(
 }
 
 /** An address that refuses a valid credential proves nothing by refusing a revoked one. */
-async function assertProvable(place: ReachableDatabase | undefined, credential: DatabaseCredential): Promise<void> {
+async function assertProvable(place: DatabaseLoginTarget | undefined, credential: DatabaseCredential): Promise<void> {
   if (place === undefined)
     throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
   const { openAndTestDatabaseSession } = await import('./verify-revoked.ts');

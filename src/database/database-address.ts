@@ -8,7 +8,7 @@ import {
 } from './drivers/database.ts';
 import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { diagnoseTokenRoleMismatch, diagnoseMissingRole } from './diagnose-credential-failure.ts';
+import { diagnoseDatabaseRoleNotGranted, diagnoseMissingRole } from './diagnose-credential-failure.ts';
 
 const SCHEMES: Readonly<Record<string, DatabaseEngine>> = {
   'postgresql:': 'postgresql',
@@ -268,7 +268,7 @@ export async function discoverDatabaseAddress(
     if (reply.status === 404 && path.startsWith(`${mount}/roles/`))
       throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
     if (reply.status === 403 || reply.status === 404) {
-      const other = reply.status === 403 ? await diagnoseTokenRoleMismatch(caller, role, { signal }) : undefined;
+      const other = reply.status === 403 ? await diagnoseDatabaseRoleNotGranted(caller, role, { signal }) : undefined;
       throw (
         other ??
         unknown(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
@@ -299,7 +299,7 @@ export function listDatabaseHosts({
 }
 
 /** As libpq takes it, beside `host`. */
-export const formatPortList = ({ port, ports = [port] }: DatabaseAddress): string => ports.join(',');
+export const formatDatabasePorts = ({ port, ports = [port] }: DatabaseAddress): string => ports.join(',');
 
 /** Where quorate itself logs in. @throws QuorateError `database-target-unknown` for several hosts. */
 export function requireSingleHost(target: DatabaseAddress): DatabaseAddress {

@@ -47,7 +47,7 @@ async function policiesOf(caller: VaultSession, options: VaultRequestOptions): P
 }
 
 /** `denied` where `quorate db setup` made the login, and for other roles only. Never throws. */
-export async function diagnoseTokenRoleMismatch(
+export async function diagnoseDatabaseRoleNotGranted(
   caller: VaultSession,
   role: string,
   options: VaultRequestOptions,

@@ -8,7 +8,7 @@ import {
   issueLeasedSecret,
   type LeasedSecretSource,
   loadStoredChildToken,
-  revokeCrashedJobToken,
+  revokeTokenLeftByCrashedJob,
 } from '../credentials/leased-secret.ts';
 import type { ConfirmedLeaseRevocation, RevokeRetryOptions } from '../credentials/revoke.ts';
 import type { VaultSession } from './vault-session.ts';
@@ -25,7 +25,10 @@ interface KeyedRole {
 export const databaseIdempotencyKey = (caller: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
   IdempotencyKey.at(caller, [mount, role, key]);
 
-export const createDatabaseLeaseSource = (mount: string, role: string): LeasedSecretSource<DatabaseCredential> => ({
+export const createDatabaseLeasedSecretSource = (
+  mount: string,
+  role: string,
+): LeasedSecretSource<DatabaseCredential> => ({
   request: (session, options) => issueDatabaseCredential(session, mount, role, options),
   serialize: ({ username, password }) => ({ username, password: password.exposeText() }),
   deserialize: ({ username, password }, lease) =>
@@ -40,7 +43,7 @@ export async function issueDatabaseCredentialIdempotently(
   request: KeyedRole & { readonly signal: AbortSignal; readonly say: (text: string) => void },
 ): Promise<DatabaseCredential> {
   const { mount, role, signal, say } = request;
-  const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseLeaseSource(mount, role), {
+  const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseLeasedSecretSource(mount, role), {
     session: caller,
     key: databaseIdempotencyKey(caller, request),
     // No process stays to renew the token.
@@ -59,7 +62,7 @@ interface EndRequest extends KeyedRole, RevokeRetryOptions {
 }
 
 /** The lease is null if a job died before storing it. Its token is revoked then, and the server revokes the lease. */
-export interface IdempotencyKeyRevocation extends ConfirmedLeaseRevocation {
+export interface RevocationByIdempotencyKeyResult extends ConfirmedLeaseRevocation {
   readonly lease: string | null;
 }
 
@@ -70,13 +73,13 @@ export interface IdempotencyKeyRevocation extends ConfirmedLeaseRevocation {
 export async function revokeByIdempotencyKey(
   caller: VaultSession,
   request: EndRequest,
-): Promise<IdempotencyKeyRevocation> {
+): Promise<RevocationByIdempotencyKeyResult> {
   const key = databaseIdempotencyKey(caller, request);
   const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_LOCK_WAIT_MS, request.signal);
   const lease = stored?.content['lease'];
-  let ended: IdempotencyKeyRevocation;
+  let ended: RevocationByIdempotencyKeyResult;
   if (stored?.state === 'claimed') {
-    await revokeCrashedJobToken(caller, stored.content);
+    await revokeTokenLeftByCrashedJob(caller, stored.content);
     ended = { lease: null, at: new Date().toISOString(), tries: 1 };
   } else if (stored !== undefined && typeof lease === 'string') {
     ended = { lease, ...(await revokeDatabaseLease(caller, lease, request)) };

@@ -6,7 +6,7 @@ import type { ConfirmedLeaseRevocation } from '../credentials/revoke.ts';
 import type { CredentialRevocationReport } from '../credentials/replaceable-credential.ts';
 import { createIdentifierQuoter } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type { UnrevokedUser, DatabaseUserRevocation } from './revoke.ts';
+import type { UnrevokedDatabaseUser, DatabaseUserRevocation } from './revoke.ts';
 import type { DatabaseRevocationCheck } from './verify-revoked.ts';
 
 /** What happened to one job's credential. Nothing in it is secret. */
@@ -33,7 +33,7 @@ export interface DatabaseLeaseReport {
     readonly database?: DatabaseRevocationCheck;
   };
   /** Where the login is not known to be removed from the database: why, what it owns there, and whether it is closed. */
-  readonly left?: UnrevokedUser;
+  readonly left?: UnrevokedDatabaseUser;
   /** Where the program had others before: how many, and the leases of those that are not known to be revoked. */
   readonly earlier?: { readonly replaced: number; readonly unproved: readonly string[] };
   /** Whether everything that was to be proved is. */
@@ -85,7 +85,7 @@ export function leaseReportToRevocationResult(receipt: DatabaseLeaseReport): Rev
  * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then,
  * so the database's answer after the first attempt decides.
  */
-export function describeLateRevocation(
+export function describeRevocationAtEndOfRun(
   receipt: DatabaseLeaseReport,
   revoked: ConfirmedLeaseRevocation,
 ): RevocationResult {
@@ -100,7 +100,7 @@ export function describeLateRevocation(
 }
 
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
-export function addEarlierLeasesToReport(
+export function addReplacedLeasesToReport(
   { proved, ...receipt }: DatabaseLeaseReport,
   { revocations, replaced }: CredentialRevocationReport,
 ): DatabaseLeaseReport {

@@ -2,7 +2,7 @@ import { mapConcurrent } from '../core/map-concurrent.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import {
-  type RenewalErrorMapper,
+  type LeaseRenewalErrorMapper,
   type Lease,
   type LeaseState,
   lookUpLease,
@@ -85,7 +85,7 @@ function issueError(role: string, path: string, reply: VaultResponse): QuorateEr
   return databaseEngineError(`GET ${path}`, reply);
 }
 
-export const explainDatabaseRenewalError: RenewalErrorMapper = (reply, id) => {
+export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (reply, id) => {
   if (reply.status === 403 || reply.status === 503 || isGatewayError(reply) || !isDatabaseUnreachable(reply))
     return undefined;
   return new QuorateError('database-unreachable', `the server cannot reach the database of ${id}`, {

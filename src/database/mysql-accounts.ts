@@ -37,7 +37,7 @@ export async function readMysqlGrants(session: DatabaseSession): Promise<Grants>
  * What runs with the rights of its definer in MySQL and MariaDB, and fails once that user is gone: the table of
  * information_schema that lists it, and the column that says in which database it is.
  */
-export const DEFINER_SCHEMA_COLUMNS = {
+export const MYSQL_DEFINER_OBJECT_TABLES = {
   views: 'table_schema',
   triggers: 'trigger_schema',
   routines: 'routine_schema',
@@ -45,12 +45,12 @@ export const DEFINER_SCHEMA_COLUMNS = {
 } as const;
 
 /** Whether revocation statements look for that before they drop a user, as those of `db setup` do. */
-export const revocationKeepsDefiners = (revocation: readonly string[]): boolean =>
+export const revocationSqlPreservesMysqlDefiners = (revocation: readonly string[]): boolean =>
   revocation.some((one) => /\bdefiner\b/i.test(one));
 
 /** Accounts that something names as definer, as `user@host`. @throws as a query does. */
 export async function listMysqlDefiners(session: DatabaseSession): Promise<ReadonlySet<string>> {
-  const each = Object.keys(DEFINER_SCHEMA_COLUMNS).map(
+  const each = Object.keys(MYSQL_DEFINER_OBJECT_TABLES).map(
     (table) => `SELECT definer AS who FROM information_schema.${table}`,
   );
   const rows = await session.query(each.join(' UNION '));

@@ -14,7 +14,7 @@ const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
  * identity provider's login may contain spaces or quotes, which the database refuses.
  * @throws `error` if that is not its cause; as `issue`.
  */
-export async function retryIssueWithChildToken(
+export async function retryCredentialRequestWithChildToken(
   caller: VaultSession,
   mount: string,
   role: string,

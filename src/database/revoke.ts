@@ -5,10 +5,10 @@ import type { ActiveLease } from '../credentials/active-lease.ts';
 import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
 import type { DatabaseConnector, DatabaseAddress } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type { DatabaseRevocationCheck, OwnedDatabaseObjects, UserLockoutSession } from './verify-revoked.ts';
+import type { DatabaseRevocationCheck, OwnedDatabaseObjects, DatabaseUserLockoutSession } from './verify-revoked.ts';
 
 /** A database that quorate can log in to. */
-export interface ReachableDatabase {
+export interface DatabaseLoginTarget {
   readonly databases: () => Promise<DatabaseConnector>;
   readonly target: DatabaseAddress;
 }
@@ -17,7 +17,7 @@ interface RevokeRequest {
   readonly isLast: boolean;
   readonly prove: boolean;
   readonly timeoutMs: number;
-  readonly place: () => Promise<ReachableDatabase | undefined>;
+  readonly place: () => Promise<DatabaseLoginTarget | undefined>;
   /** Issues another user of the role, which can see the objects of a disabled one. */
   readonly issueAnother: () => Promise<DatabaseCredential>;
   readonly warn: (text: string) => void;
@@ -28,10 +28,10 @@ export interface DatabaseUserRevocation {
   readonly token: 'gone' | 'kept' | 'unknown';
   readonly database: DatabaseRevocationCheck | undefined;
   /** Present if the user is not known to be revoked. */
-  readonly left: UnrevokedUser | undefined;
+  readonly left: UnrevokedDatabaseUser | undefined;
 }
 
-export interface UnrevokedUser {
+export interface UnrevokedDatabaseUser {
   readonly why: LeaseRevocationFailure['why'];
   readonly said: string;
   /** Whether the database refuses the user anyway, because it disabled itself. */
@@ -53,7 +53,7 @@ export async function revokeDatabaseUser(
   active.stopRenewing();
   let disabled = prove ? await disableUser(active.secret, request) : undefined;
   const outcome = await active.revokeLease();
-  let left: UnrevokedUser | undefined;
+  let left: UnrevokedDatabaseUser | undefined;
   if ('why' in outcome) {
     disabled ??= await disableUser(active.secret, request);
     const { closed, owns } = disabled;
@@ -72,7 +72,7 @@ export async function revokeDatabaseUser(
 }
 
 interface DisabledUser {
-  readonly session?: UserLockoutSession;
+  readonly session?: DatabaseUserLockoutSession;
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
   /** The reason why there is no session. */

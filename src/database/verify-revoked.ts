@@ -28,7 +28,7 @@ const MAX_SESSION_CHECKS = 10;
 const POLL_INTERVAL_MS = 200;
 
 /** Never throws: where the login fails already, that is for `ask` to tell. */
-export async function openSessionMonitor(
+export async function openDatabaseSessionMonitor(
   databases: DatabaseConnector,
   target: DatabaseAddress,
   credential: DatabaseCredential,
@@ -97,7 +97,7 @@ const SESSION_TRIES = 10;
 const SESSION_POLL_INTERVAL_MS = 100;
 
 /** A session of the credential's own, by which it is closed from inside, and which sees what is left of it. */
-export interface UserLockoutSession {
+export interface DatabaseUserLockoutSession {
   /**
    * Has the database refuse the login, and ends its other sessions; then a program that logs in again and again gets no
    * further session while the server revokes the credential. @returns whether both are so; never throws.
@@ -134,7 +134,7 @@ export async function openUserLockoutSession(
   databases: DatabaseConnector,
   target: DatabaseAddress,
   credential: DatabaseCredential,
-): Promise<UserLockoutSession> {
+): Promise<DatabaseUserLockoutSession> {
   const { engine } = target;
   const session = await openAndTestDatabaseSession(databases, target, credential);
   const password = credential.password.clone();

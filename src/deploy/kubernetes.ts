@@ -11,8 +11,8 @@ import type {
 import type { NetworkPolicy, NetworkPolicyPeer } from 'kubernetes-types/networking/v1.d.ts';
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.d.ts';
 import {
-  type NodeDeployment,
-  buildNodeEnvironment,
+  type MpcNodeDeployment,
+  buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
   buildBootTlsArguments,
 } from './node-environment.ts';
@@ -49,9 +49,9 @@ const [HOME, TOKENS, CA] = ['/var/lib/quorate', '/run/quorate-login', '/etc/quor
  * One node in a namespace of its own: it reaches its server, names, and the other nodes; nobody but those reaches it.
  * It logs in by its service account, with a token that is made for the server alone; there is no secret to store.
  */
-export function buildNodeManifests(
-  deployment: NodeDeployment,
-  others: readonly NodeDeployment[],
+export function buildMpcNodeKubernetesManifests(
+  deployment: MpcNodeDeployment,
+  others: readonly MpcNodeDeployment[],
   options: KubernetesOptions,
 ): readonly KubernetesManifest[] {
   const namespace = getNodeNamespace(deployment);
@@ -92,7 +92,7 @@ export function buildNodeManifests(
 /** It listens only once its server has let it boot, for which it waits so long; from then on it is to answer. */
 function buildProbes({
   wait,
-}: NodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
+}: MpcNodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
   const probe = { tcpSocket: { port: 'mpc' }, periodSeconds: PROBE_INTERVAL_SECONDS, timeoutSeconds: 5 };
   return {
     startupProbe: { ...probe, failureThreshold: Math.ceil((wait + 60) / PROBE_INTERVAL_SECONDS) },
@@ -101,14 +101,18 @@ function buildProbes({
   };
 }
 
-function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, metadata: ResourceMetadata): StatefulSet {
+function statefulSet(
+  deployment: MpcNodeDeployment,
+  options: KubernetesOptions,
+  metadata: ResourceMetadata,
+): StatefulSet {
   const { wallet, wait, program } = deployment;
   const { image, port, login, maintenance, probes, memory } = options;
   const waiting = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment)];
   const boot = ['quorate', 'node', 'boot', wallet, ...waiting, '--exec', '--', ...program];
   const matchLabels = { ...metadata.labels };
   const environment = {
-    ...buildNodeEnvironment(deployment),
+    ...buildMpcNodeEnvironmentVariables(deployment),
     QUORATE_NODE_HOME: HOME,
     QUORATE_LOGIN: `kubernetes,mount=${login.mount},role=${login.role},file=${TOKENS}/token`,
     BAO_CACERT: `${CA}/ca.pem`,
@@ -234,10 +238,10 @@ const RESOURCE_NAME = 'quorate-node';
 const NODE_LOCAL_DNS = '169.254.20.10/32';
 
 /** The namespace that a node has to itself. */
-const getNodeNamespace = ({ wallet, node }: NodeDeployment): string => `${wallet}-${node}`;
+const getNodeNamespace = ({ wallet, node }: MpcNodeDeployment): string => `${wallet}-${node}`;
 
 /** Under which the other nodes of the same Kubernetes cluster reach it. */
-export const getPodHostName = (deployment: NodeDeployment): string =>
+export const getPodHostName = (deployment: MpcNodeDeployment): string =>
   `${RESOURCE_NAME}-0.${RESOURCE_NAME}.${getNodeNamespace(deployment)}`;
 
 interface ResourceMetadata {
@@ -248,7 +252,7 @@ interface ResourceMetadata {
 
 /** Nothing for any pod of the namespace; for the node its server, names, and the other nodes. */
 function networkPolicies(
-  others: readonly NodeDeployment[],
+  others: readonly MpcNodeDeployment[],
   { port, server, elsewhere, dns }: NodeNetworkOptions,
   metadata: ResourceMetadata,
 ): readonly NetworkPolicy[] {
@@ -290,7 +294,7 @@ function networkPolicies(
   ];
 }
 
-function buildPodPeer(other: NodeDeployment): NetworkPolicyPeer {
+function buildPodPeer(other: MpcNodeDeployment): NetworkPolicyPeer {
   const namespace = getNodeNamespace(other);
   return {
     namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': namespace } },

@@ -2,7 +2,7 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import type { Wallet } from '../wallet/shares/epochs.ts';
 
 /** What a unit file or a manifest is filled in with for one node of a wallet. Nothing secret is in it. */
-export interface NodeDeployment {
+export interface MpcNodeDeployment {
   readonly wallet: string;
   readonly node: string;
   readonly threshold: number;
@@ -25,11 +25,11 @@ export interface NodeDeployment {
 export const NODE_TLS_FOLDER = '/run/quorate-tls';
 
 /** What makes `quorate node boot` write the node's certificate first. */
-export const buildBootTlsArguments = ({ tlsRoots }: NodeDeployment): readonly string[] =>
+export const buildBootTlsArguments = ({ tlsRoots }: MpcNodeDeployment): readonly string[] =>
   tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER];
 
 /** What `quorate node boot` reads from its environment, but for how it logs in. */
-export function buildNodeEnvironment(deployment: NodeDeployment): Readonly<Record<string, string>> {
+export function buildMpcNodeEnvironmentVariables(deployment: MpcNodeDeployment): Readonly<Record<string, string>> {
   const { node, threshold, signingKeys, tlsRoots, addresses, mount, namespace, clusterId } = deployment;
   const words = (pinned: ReadonlyMap<string, string>): string =>
     [...pinned].map(([name, value]) => `${name}=${value}`).join(' ');
@@ -46,7 +46,7 @@ export function buildNodeEnvironment(deployment: NodeDeployment): Readonly<Recor
   };
 }
 
-function safeguardVariables({ safeguards = {} }: NodeDeployment): Readonly<Record<string, string>> {
+function safeguardVariables({ safeguards = {} }: MpcNodeDeployment): Readonly<Record<string, string>> {
   const { formerKeys = [], backups = new Map<string, undefined>(), publicKey = '', verifier } = safeguards;
   const variables = {
     QUORATE_FORMER_SIGNING_KEYS: formerKeys.map(({ node, lastEpoch, key }) => `${node}=${lastEpoch}:${key}`).join(' '),

@@ -1,6 +1,6 @@
 import {
-  type NodeDeployment,
-  buildNodeEnvironment,
+  type MpcNodeDeployment,
+  buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
   buildBootTlsArguments,
 } from './node-environment.ts';
@@ -55,12 +55,16 @@ export const SYSTEMD_HARDENING_DIRECTIVES: readonly string[] = [
  * The unit of a node. `node boot` becomes the program (the process stays the same), so systemd watches the program
  * itself; the unit is started once the program, or quorate for it, says READY=1, and what depends on it waits for that.
  */
-export function renderNodeUnit(
-  deployment: NodeDeployment,
+export function renderMpcNodeSystemdUnit(
+  deployment: MpcNodeDeployment,
   { quorate, login, programNotifies, reload }: UnitOptions,
 ): string {
   const { wallet, node, wait, program } = deployment;
-  const environment = { ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate', QUORATE_LOGIN: login };
+  const environment = {
+    ...buildMpcNodeEnvironmentVariables(deployment),
+    QUORATE_NODE_HOME: '%S/quorate',
+    QUORATE_LOGIN: login,
+  };
   const ready = programNotifies ? [] : ['--ready'];
   const options = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment), ...ready];
   const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
@@ -123,7 +127,7 @@ const CREDENTIAL_DIRECTIVES = [
  * What renews the certificate of a node. It talks to no server, so it has no login.
  * @param reloads whether the node is then reloaded, which its unit must be able to.
  */
-export function renderTlsRenewalUnit(deployment: NodeDeployment, quorate: string, reloads = false): string {
+export function renderTlsRenewalUnit(deployment: MpcNodeDeployment, quorate: string, reloads = false): string {
   const { wallet, node } = deployment;
   return [
     '[Unit]',
@@ -134,7 +138,7 @@ export function renderTlsRenewalUnit(deployment: NodeDeployment, quorate: string
     ...STATE_DIRECTIVES,
     ...TLS_DIRECTIVES,
     ...CREDENTIAL_DIRECTIVES,
-    ...environmentLines({ ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
+    ...environmentLines({ ...buildMpcNodeEnvironmentVariables(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
     startLine([quorate, 'node', 'tls', wallet, '--output', NODE_TLS_FOLDER]),
     ...(reloads
       ? [
@@ -149,7 +153,7 @@ export function renderTlsRenewalUnit(deployment: NodeDeployment, quorate: string
 }
 
 /** A certificate is valid for a day: a renewal may fail three times before anybody is refused. */
-export function renderTlsRenewalTimer({ wallet, node }: NodeDeployment): string {
+export function renderTlsRenewalTimer({ wallet, node }: MpcNodeDeployment): string {
   return [
     '[Unit]',
     `Description=Renew the TLS certificate of node ${node} of the wallet ${wallet} every six hours`,

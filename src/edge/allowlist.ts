@@ -1,7 +1,7 @@
-import type { EdgeTopology } from './topology.ts';
+import type { EdgeProxyTopology } from './topology.ts';
 
 /** The API paths that the `clients` frontend forwards. A star at the end of a path matches anything. */
-export interface EdgePathAllowlist {
+export interface ProxyPathAllowlist {
   readonly anyMethod: readonly string[];
   /** Configuration and metadata that quorate reads beside a secret. The frontend refuses writes to them. */
   readonly getOnly: readonly string[];
@@ -20,7 +20,7 @@ const COMMON_PATHS: readonly string[] = [
   ...['quorate-db/data/*', 'quorate-transit/encrypt/*', 'quorate-transit/decrypt/*'],
 ];
 
-export function buildAllowlist(edge: EdgeTopology): EdgePathAllowlist {
+export function buildAllowlist(edge: EdgeProxyTopology): ProxyPathAllowlist {
   const pathsOfClass = (name: string): readonly string[] => edge.classes.find((one) => one.name === name)?.paths ?? [];
   const logins = pathsOfClass('logins').map((path) => `${trimTrailingWildcard(path)}/login*`);
   const configured = [...pathsOfClass('credentials'), ...(edge.clients?.paths ?? [])];
@@ -36,7 +36,10 @@ export function buildAllowlist(edge: EdgeTopology): EdgePathAllowlist {
 }
 
 /** Adds each path without its namespace: quorate and the servers' own clients send that in `X-Vault-Namespace`. */
-export function addNamespaceRelativePaths({ namespaces }: EdgeTopology, paths: readonly string[]): readonly string[] {
+export function addNamespaceRelativePaths(
+  { namespaces }: EdgeProxyTopology,
+  paths: readonly string[],
+): readonly string[] {
   const relative = paths.flatMap((path) =>
     namespaces.flatMap((namespace) => (path.startsWith(`${namespace}/`) ? [path.slice(namespace.length + 1)] : [])),
   );
@@ -45,7 +48,7 @@ export function addNamespaceRelativePaths({ namespaces }: EdgeTopology, paths: r
 }
 
 /** Returns the other paths of a secrets engine that quorate needs to use this one. */
-function findRelatedPaths(path: string): EdgePathAllowlist {
+function findRelatedPaths(path: string): ProxyPathAllowlist {
   const [, mount, operation, name = ''] = /^(.+?)\/(creds|issue|data)\/(.+)$/.exec(path) ?? [];
   if (mount === undefined) return { anyMethod: [], getOnly: [] };
   if (operation === 'creds') {

@@ -1,11 +1,11 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../core/finding.ts';
 import { formatDuration } from '../core/duration.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';
 
 /** An address of the proxy itself that is always refused, so that it can be tried whether any is. */
 export const BLOCKLIST_TEST_ADDRESS = '127.0.0.254';
-export const BLOCKLIST_TEST_NAME = 'trial';
+export const BLOCKLIST_TEST_ENTRY_NAME = 'trial';
 
 /** Where the proxies have the refused networks, each with the name of the list that it comes from. */
 export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
@@ -30,10 +30,10 @@ export async function refreshBlocklists(
   sources: readonly BlocklistSource[],
   before: BlockedNetworks,
 ): Promise<{ readonly refused: BlockedNetworks; readonly findings: readonly Finding[] }> {
-  const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
+  const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
-    const about = createNamedCheckId('list', name);
+    const about = createCheckIdForObject('list', name);
     const last = before.get(name) ?? [];
     const keep = (why: string): void => {
       refused.set(name, last);

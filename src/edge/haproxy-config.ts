@@ -1,6 +1,11 @@
 import { isIP } from 'node:net';
 import { STICK_TABLE_CLIENT_KEY, renderMtlsFrontend } from './mtls-frontend.ts';
-import { type EdgeTopology, formatHostPort, type PeerFrontend, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
+import {
+  type EdgeProxyTopology,
+  formatHostPort,
+  type PeerHaproxyFrontend,
+  HAPROXY_INIT_STATE_DOWN_LINES,
+} from './topology.ts';
 import { BLOCKLIST_MAP_FILE } from './blocklist.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */
@@ -11,13 +16,13 @@ const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00
 /**
  * `haproxy.cfg` for HAProxy from 2.6 on: TLS goes through untouched, and the PROXY protocol tells the servers who comes.
  */
-export function renderHaproxyConfig(edge: EdgeTopology): string {
+export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
   const { frontends, listen, leaderPort, proxies } = edge;
   const leader = leaderPort === undefined ? undefined : formatHostPort(listen, leaderPort);
   const [source] = proxies.length === 1 ? proxies : [];
   // An address that changes is looked up again; HAProxy starts also while a name is not known.
   const isNamed = frontends.some(({ host }) => isIP(host) === 0);
-  const server = ({ peer, host, port }: PeerFrontend): string =>
+  const server = ({ peer, host, port }: PeerHaproxyFrontend): string =>
     [
       `  server ${peer} ${formatHostPort(host, port)}`,
       ...(isIP(host) === 0 ? ['resolvers system init-addr last,libc,none'] : []),
@@ -66,7 +71,7 @@ export function renderHaproxyConfig(edge: EdgeTopology): string {
   return [...lines, ...renderMtlsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
 }
 
-function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeTopology): string[] {
+function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeProxyTopology): string[] {
   const most = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
   // A list that has everybody's address, or 10.0.0.0/8, must not shut out the cluster's own nodes.
   const known = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));

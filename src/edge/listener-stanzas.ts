@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { type EdgeTopology, formatHostPort, type PeerFrontend } from './topology.ts';
+import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from './topology.ts';
 
 /** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
 const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';
@@ -8,7 +8,10 @@ const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';
 export const PEER_NAME_HEADER = 'X-Quorate-Peer';
 
 /** The `listener` stanza of each peer for the proxies, to stand beside its own; for OpenBao and HashiCorp Vault. */
-export function renderListenerStanza({ peer, host, port, clientsPort }: PeerFrontend, edge: EdgeTopology): string {
+export function renderListenerStanza(
+  { peer, host, port, clientsPort }: PeerHaproxyFrontend,
+  edge: EdgeProxyTopology,
+): string {
   const { proxies, certificate, key, clients } = edge;
   const on = isIP(host) === 0 ? '0.0.0.0' : host;
   const known = (proxies.length === 0 ? [PLACEHOLDER_PROXY_ADDRESS] : proxies).join(',');

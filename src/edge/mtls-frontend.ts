@@ -1,7 +1,7 @@
-import { EDGE_ERROR_TEXTS } from '../vault/responses/haproxy-edge-errors.ts';
+import { HAPROXY_ERROR_TEXTS } from '../vault/responses/haproxy-edge-errors.ts';
 import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
-import { type EdgeTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
-import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
+import { type EdgeProxyTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_MINUTE_PER_NODE } from './quotas.ts';
 
 /*
  * The layer-7 frontend for programs: HAProxy terminates TLS, requires a client certificate, and opens a new TLS
@@ -15,7 +15,11 @@ const AMBIGUOUS_PATH_PATTERN = String.raw`(//|/\.\.?(/|$)|%2[ef]|%5c|\\)`;
 export const STICK_TABLE_CLIENT_KEY = 'src,ipmask(32,64)';
 
 /** Returns the lines of `haproxy.cfg` for the frontend. `guards` are its connection rules. */
-export function renderMtlsFrontend(edge: EdgeTopology, guards: readonly string[], source: string): readonly string[] {
+export function renderMtlsFrontend(
+  edge: EdgeProxyTopology,
+  guards: readonly string[],
+  source: string,
+): readonly string[] {
   const { listen, clients, frontends } = edge;
   if (clients === undefined) return [];
   const { anyMethod, getOnly } = buildAllowlist(edge);
@@ -30,12 +34,12 @@ export function renderMtlsFrontend(edge: EdgeTopology, guards: readonly string[]
     '  timeout http-request 10s',
     `  bind ${formatHostPort(listen, clients.port)} ssl crt ${clients.certificate} ca-file ${clients.authority} verify required ssl-min-ver TLSv1.2 alpn http/1.1`,
     ...guards,
-    `  ${refuse(400, EDGE_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
+    `  ${refuse(400, HAPROXY_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
     ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
     ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
-    `  ${refuse(403, EDGE_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
+    `  ${refuse(403, HAPROXY_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
     // HAProxy's own 503 is a web page, which a booting node would take for a permanent error.
-    `  ${refuse(503, EDGE_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
+    `  ${refuse(503, HAPROXY_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
     "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
     '  http-request set-header X-Forwarded-For %[src]',
@@ -67,7 +71,7 @@ export function renderMtlsFrontend(edge: EdgeTopology, guards: readonly string[]
  * Limits each certificate, and each address by the nodes behind it. The servers cannot do the latter: a quota has one
  * rate for all addresses. As on the servers, a request counts towards one limit of its address.
  */
-function renderRequestLimits(edge: EdgeTopology): {
+function renderRequestLimits(edge: EdgeProxyTopology): {
   readonly tables: readonly string[];
   readonly rules: readonly string[];
 } {
@@ -75,7 +79,7 @@ function renderRequestLimits(edge: EdgeTopology): {
   const others = [...classes.map(({ name }) => `!${name}`), '!exempt'].join(' ');
   const byAddress = [
     ...classes.map(({ name, perNode }) => ({ table: `${name}-by-address`, perNode, condition: name })),
-    { table: 'requests-by-address', perNode: REQUESTS_PER_NODE_MINUTE, condition: others },
+    { table: 'requests-by-address', perNode: REQUESTS_PER_MINUTE_PER_NODE, condition: others },
   ];
   const table = (name: string, type: string): readonly string[] => [
     `backend ${name}`,
@@ -101,7 +105,7 @@ function renderRequestLimits(edge: EdgeTopology): {
               ],
         ),
         `  http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`,
-        `  ${tooMany(EDGE_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
+        `  ${tooMany(HAPROXY_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
       ]),
       `  acl exempt path ${RATE_LIMIT_EXEMPT_PATHS.map((path) => `/v1/${path}`).join(' ')}`,
       `  http-request set-var(txn.nodes) int(${edge.otherNodes})`,
@@ -110,7 +114,7 @@ function renderRequestLimits(edge: EdgeTopology): {
       ),
       // Only admitted requests are tracked, so that one node's retries do not lock out the others at its address.
       ...byAddress.flatMap(({ table: name, perNode, condition }) => [
-        `  ${tooMany(EDGE_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
+        `  ${tooMany(HAPROXY_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
         `  http-request track-sc2 ${STICK_TABLE_CLIENT_KEY} table ${name} if ${condition}`,
       ]),
     ],

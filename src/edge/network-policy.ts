@@ -1,11 +1,11 @@
 import { isIP } from 'node:net';
-import type { EdgeTopology } from './topology.ts';
+import type { EdgeProxyTopology } from './topology.ts';
 
 /**
  * Where the servers are pods: the proxies reach the listeners for them, the servers reach each other, and nobody else
  * reaches them at all (a manifest of Kubernetes, NetworkPolicy of networking.k8s.io/v1).
  */
-export function buildServerNetworkPolicy(edge: EdgeTopology): Readonly<Record<string, unknown>> | undefined {
+export function buildServerNetworkPolicy(edge: EdgeProxyTopology): Readonly<Record<string, unknown>> | undefined {
   const { pods, proxies, frontends, clients } = edge;
   if (pods === undefined) return undefined;
   const servers = { podSelector: { matchLabels: pods.labels } };

@@ -1,4 +1,4 @@
-import { type EdgeTopology, getMaxNodesPerAddress } from './topology.ts';
+import { type EdgeProxyTopology, getMaxMpcNodesPerIpAddress } from './topology.ts';
 
 interface Write {
   readonly path: string;
@@ -6,7 +6,7 @@ interface Write {
 }
 
 /** Requests of any kind that one node may send in a minute: a boot takes a dozen. */
-export const REQUESTS_PER_NODE_MINUTE = 600;
+export const REQUESTS_PER_MINUTE_PER_NODE = 600;
 const INTERVAL = '60s';
 
 /**
@@ -27,15 +27,15 @@ export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
  * The servers count each client address separately, but a quota has one rate for all addresses. That rate has to admit
  * the address with the most nodes, so every other address gets it too.
  */
-export function buildQuotaWrites(edge: EdgeTopology): readonly Write[] {
-  const nodes = getMaxNodesPerAddress(edge);
+export function buildRateLimitQuotaRequests(edge: EdgeProxyTopology): readonly Write[] {
+  const nodes = getMaxMpcNodesPerIpAddress(edge);
   const quota = (name: string, path: string, perNode: number): Write => ({
     path: `sys/quotas/rate-limit/${name}`,
     data: { path, rate: perNode * nodes, interval: INTERVAL },
   });
   return [
     { path: 'sys/quotas/config', data: { rate_limit_exempt_paths: RATE_LIMIT_EXEMPT_PATHS } },
-    quota('quorate-all', '', REQUESTS_PER_NODE_MINUTE),
+    quota('quorate-all', '', REQUESTS_PER_MINUTE_PER_NODE),
     ...edge.classes.flatMap(({ name, perNode, paths }) =>
       paths.map((path) =>
         quota(`quorate-${name}-${path.replaceAll(/[^\w.-]+/g, '-').replace(/-$/, '')}`, path, perNode),

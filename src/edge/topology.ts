@@ -1,12 +1,12 @@
 import { isIP } from 'node:net';
 import type { ClusterConfig, Config } from '../config/config.ts';
-import type { EdgeConfig } from '../config/edge.ts';
-import { resolveNodeAuth } from '../config/wallets.ts';
+import type { EdgeProxyConfig } from '../config/edge.ts';
+import { resolveMpcNodeAuth } from '../config/wallets.ts';
 import { QuorateError } from '../core/errors.ts';
 import { parseServerAddress } from '../vault/http/address.ts';
 
 /** A peer behind the proxies, and the frontend that leads to it alone. */
-export interface PeerFrontend {
+export interface PeerHaproxyFrontend {
   readonly peer: string;
   /** What the proxies listen on: `:8201`, `10.0.0.9:8201`. */
   readonly bind: string;
@@ -34,7 +34,7 @@ interface PathClass {
 }
 
 /** The proxies in front of one cluster, as `quorate.yaml` describes them, with everything that it leaves open. */
-export interface EdgeTopology {
+export interface EdgeProxyTopology {
   readonly cluster: string;
   readonly proxies: readonly string[];
   /** On which address they listen; empty for all. */
@@ -43,7 +43,7 @@ export interface EdgeTopology {
   readonly leaderPort: number | undefined;
   /** Whether the peers' addresses in `quorate.yaml` are those of their frontends, rather than of the servers. */
   readonly isAddressed: boolean;
-  readonly frontends: readonly PeerFrontend[];
+  readonly frontends: readonly PeerHaproxyFrontend[];
   /** Those inside of others come after them. */
   readonly networks: readonly Network[];
   /** Behind an address that is in none of the networks. */
@@ -60,9 +60,9 @@ export interface EdgeTopology {
   readonly certificate: string;
   readonly key: string;
   /** The frontend at which TLS ends. */
-  readonly clients: EdgeConfig['clients'];
+  readonly clients: EdgeProxyConfig['clients'];
   /** Where the servers run in Kubernetes. */
-  readonly pods: EdgeConfig['pods'];
+  readonly pods: EdgeProxyConfig['pods'];
 }
 
 const FIRST_PORT = 8200;
@@ -73,7 +73,7 @@ const DEFAULT_NODES_PER_ADDRESS = 100;
 /** Where OpenBao's own packages put them. */
 const DEFAULT_TLS_PATH_PREFIX = '/opt/openbao/tls/tls';
 
-const DEFAULT_EDGE_CONFIG: EdgeConfig = {
+const DEFAULT_EDGE_CONFIG: EdgeProxyConfig = {
   proxies: [],
   limits: { connections: 10, logins: { 'per-node': 20 }, credentials: { 'per-node': 20 } },
 };
@@ -82,7 +82,7 @@ const DEFAULT_EDGE_CONFIG: EdgeConfig = {
  * @throws QuorateError `usage` where a peer has no address that TLS can go through to, or `servers` does not name all
  *   peers and no other.
  */
-export function resolveEdgeTopology(config: Config, cluster: string, described: ClusterConfig): EdgeTopology {
+export function resolveEdgeProxyTopology(config: Config, cluster: string, described: ClusterConfig): EdgeProxyTopology {
   const given = config.edge[cluster] ?? DEFAULT_EDGE_CONFIG;
   const { limits, networks, listen = '' } = given;
   const frontends = describeFrontends(described, given);
@@ -123,7 +123,7 @@ export function resolveEdgeTopology(config: Config, cluster: string, described: 
 }
 
 /** The most nodes that stand behind one address. */
-export const getMaxNodesPerAddress = ({ networks, otherNodes }: EdgeTopology): number =>
+export const getMaxMpcNodesPerIpAddress = ({ networks, otherNodes }: EdgeProxyTopology): number =>
   Math.max(otherNodes, ...networks.map(({ nodes }) => nodes));
 
 /** As HAProxy and servers write an address with a port. */
@@ -132,8 +132,8 @@ export const formatHostPort = (host: string, port: number): string =>
 
 function describeFrontends(
   { peers }: ClusterConfig,
-  { servers, listen = '', clients }: EdgeConfig,
-): readonly PeerFrontend[] {
+  { servers, listen = '', clients }: EdgeProxyConfig,
+): readonly PeerHaproxyFrontend[] {
   const addresses = peers.map(({ name, address, 'server-name': given }) => {
     const { kind, host, port } = parseServerAddress(address);
     const serverName = given ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
@@ -168,7 +168,7 @@ function describeFrontends(
  * A listener for the proxies takes the next port too (`renderListenerStanza`). A server whose port is taken by another one's
  * next port starts, is unsealed, and never reaches the other peers.
  */
-function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): void {
+function checkPorts(frontends: readonly PeerHaproxyFrontend[], hasClients: boolean): void {
   const taken = frontends.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
     const by = (name: string, ...ports: readonly number[]) =>
       ports.map((one) => ({ user: `${name} of ${peer}`, host, port: one }));
@@ -204,7 +204,7 @@ function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: C
   if ('mount' in auth) add(auth.mount, namespace);
   for (const [wallet, { nodes }] of Object.entries(wallets)) {
     for (const [name, node] of Object.entries(nodes)) {
-      const login = node.cluster === cluster ? resolveNodeAuth(wallet, name, node) : undefined;
+      const login = node.cluster === cluster ? resolveMpcNodeAuth(wallet, name, node) : undefined;
       if (login !== undefined) add(login.mount, node.namespace ?? namespace);
     }
   }

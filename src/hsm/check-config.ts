@@ -15,11 +15,11 @@ import {
 } from './server-config.ts';
 import type { ServerVariant } from './seal-stanza.ts';
 import {
-  type SealEnvironmentSetting,
+  type SealSettingFromEnvVariable,
   parseSealSettings,
   type SealSettings,
   validateSealSettings,
-  type SettingProblem,
+  type SealSettingProblem,
 } from './kms/configuration.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
@@ -55,7 +55,7 @@ function findSettingsSource(
   return seal.type === 'pkcs11' ? [toQuorateKmsSettings(seal, server), known, true] : undefined;
 }
 
-type SettingFinding = Finding & Pick<SettingProblem, 'missingSetting'>;
+type SettingFinding = Finding & Pick<SealSettingProblem, 'missingSetting'>;
 
 const BUILT_IN = new Set([
   ...['shamir', 'static', 'transit', 'awskms', 'azurekeyvault', 'gcpckms', 'ocikms', 'alicloudkms', 'kmip'],
@@ -316,9 +316,9 @@ function checkMultiseal(
  * variables. With these in place, another `key_label` changes nothing, or finds no key.
  * @param given what the plugin's environment says, as far as it is known.
  */
-export function listKeyLabelOverrides(
+export function listSettingsOverridingKeyLabel(
   { settings }: ParsedSealStanza,
-  given: readonly SealEnvironmentSetting[],
+  given: readonly SealSettingFromEnvVariable[],
 ): readonly string[] {
   return [
     ...[...settings.keys()].filter((key) => key !== 'key_label' && /^(?:token\d+_)?key_(?:label|id)$/.test(key)),
@@ -331,7 +331,7 @@ export function listKeyLabelOverrides(
 /** Variables that go before what the stanza of a `quorate-kms` seal says: most often left over from another seal. */
 export function checkEnvironmentOverrides(
   { settings, place }: ParsedSealStanza,
-  given: readonly SealEnvironmentSetting[],
+  given: readonly SealSettingFromEnvVariable[],
 ): readonly Finding[] {
   return given
     .filter(({ key, value }) => (settings.get(key) ?? value) !== value)

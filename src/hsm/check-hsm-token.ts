@@ -1,34 +1,34 @@
 import { rethrowUnexpected } from '../core/errors.ts';
 import type { PinSource, HsmTokenSettings } from './kms/configuration.ts';
 import { isSystemdCredential } from './kms/pin.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
-import { readFilePermissions, hasFilePermission, type ServerUser } from './file-permissions.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
+import { readFilePermissions, hasFilePermission, type VaultServerUnixUser } from './file-permissions.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 import {
   errorFinding,
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
-  type CheckId,
+  createCheckIdForObject,
+  type DiagnosticCheckId,
 } from '../core/finding.ts';
 import { checkPinLockout } from './login.ts';
 import {
   logInAndFindHsmSealKey,
   findConfiguredHsmToken,
   readConfiguredHsmPin,
-  type HsmTokenAccess,
+  type HsmConnectionContext,
 } from './configured-hsm-token.ts';
 import type { BuiltInSealFeatures } from './server-config.ts';
 import { testSealKey } from './key-self-test.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
-export interface HsmTokenCheckOptions extends HsmTokenAccess {
+export interface HsmTokenCheckOptions extends HsmConnectionContext {
   /** The user that the server runs as, where it was told. */
-  readonly user: ServerUser | undefined;
+  readonly user: VaultServerUnixUser | undefined;
 }
 
 const ROUNDS = 3;
@@ -44,7 +44,7 @@ export async function checkHsmTokenForSeal(
   tools: HsmTokenCheckOptions,
   own?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
-  const about = createNamedCheckId('token', settings.name);
+  const about = createCheckIdForObject('token', settings.name);
   const findings: Finding[] = [];
   try {
     findings.push(...(await checkFileReadable('library', settings.lib, tools)));
@@ -94,7 +94,11 @@ export async function checkHsmTokenForSeal(
   return findings;
 }
 
-async function checkFileReadable(about: CheckId, path: string, { user }: HsmTokenCheckOptions): Promise<Finding[]> {
+async function checkFileReadable(
+  about: DiagnosticCheckId,
+  path: string,
+  { user }: HsmTokenCheckOptions,
+): Promise<Finding[]> {
   const file = await readFilePermissions(path);
   if (file === undefined || user === undefined || hasFilePermission('read', file, user)) return [];
   return [
@@ -146,7 +150,7 @@ async function checkPinSource(
 }
 
 async function checkSealKey(
-  library: IsolatedPkcs11Library,
+  library: OutOfProcessPkcs11Library,
   token: HsmToken,
   settings: HsmTokenSettings,
   tools: HsmTokenCheckOptions,
@@ -157,7 +161,7 @@ async function checkSealKey(
   try {
     return await library.withSession(token, {}, async (session) => {
       const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
-      const about = createNamedCheckId('key', key.label);
+      const about = createCheckIdForObject('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
         .map(({ text }) => warningFinding(about, text));
@@ -187,15 +191,15 @@ async function checkSealKey(
 
 /** Of keys that quorate cannot try only that they are there, and fit by their attributes. */
 async function checkUntestableKey(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   key: EvaluatedHsmKey,
   { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
-  const about = createNamedCheckId('key', key.label);
+  const about = createCheckIdForObject('key', key.label);
   const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
   const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
   const findings = unfit.length > 0 ? unfit : [there];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findHsmKey(session, hmacKey);
-  return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+  return [...findings, okFinding(createCheckIdForObject('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

@@ -6,7 +6,7 @@ import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import { errorFinding, type Finding, hasErrorFinding, okFinding, warningFinding } from '../core/finding.ts';
 import { listCommandLines } from '../core/platform/processes.ts';
 import { KmsPluginClient } from './kms/client.ts';
-import { readFilePermissions, hasFilePermission, type ServerUser } from './file-permissions.ts';
+import { readFilePermissions, hasFilePermission, type VaultServerUnixUser } from './file-permissions.ts';
 import { PLUGIN_FILE_NAME } from './kms/install.ts';
 import type { ConfiguredHsmSeal } from './check-config.ts';
 import { type SealHealth, parseProcessTitle } from './kms/process-title.ts';
@@ -21,7 +21,7 @@ interface PluginStart {
   /** See `buildPluginEnvironment`. */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Whom it runs as, where whoever starts it is root. */
-  readonly user: ServerUser | undefined;
+  readonly user: VaultServerUnixUser | undefined;
 }
 
 const OTHERS_WRITE = 0o022;
@@ -31,7 +31,7 @@ const PLUGIN_TIMEOUT_MS = 60_000;
 export async function checkPluginFile(
   { plugin }: ConfiguredHsmSeal,
   folder: string | undefined,
-  user: ServerUser | undefined,
+  user: VaultServerUnixUser | undefined,
 ): Promise<readonly Finding[]> {
   if (plugin?.command === undefined || folder === undefined) return [];
   const path = join(folder, plugin.command);

@@ -5,25 +5,25 @@ import type { Secret } from '../core/secret.ts';
 import type { HsmTokenSettings } from './kms/configuration.ts';
 import { isSystemdCredential, readPin } from './kms/pin.ts';
 import { logInToHsmOnce } from './login.ts';
-import type { OpenPkcs11, IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { Pkcs11LibraryOpener, OutOfProcessPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 
 /** How the tokens of a server's seal are reached: as the server, or its plugin, reaches them. */
-export interface HsmTokenAccess {
-  readonly open: OpenPkcs11;
+export interface HsmConnectionContext {
+  readonly open: Pkcs11LibraryOpener;
   /** What the library and the PIN's source meet there. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
 export const findConfiguredHsmToken = (
-  library: IsolatedPkcs11Library,
+  library: OutOfProcessPkcs11Library,
   { label, slot, serial }: HsmTokenSettings,
 ): Promise<HsmToken> => library.findToken(omitUndefined({ label, slot, serial }));
 
 /** The PIN as the server reads it; the caller wipes it. @throws QuorateError as `readPinFromOptions`. */
-export function readConfiguredHsmPin({ pin: source }: HsmTokenSettings, { env }: HsmTokenAccess): Secret {
+export function readConfiguredHsmPin({ pin: source }: HsmTokenSettings, { env }: HsmConnectionContext): Secret {
   try {
     return readPin(source, env);
   } catch (error) {
@@ -37,8 +37,8 @@ export function readConfiguredHsmPin({ pin: source }: HsmTokenSettings, { env }:
 
 /** Logs in, and finds the key that the seal uses. @throws QuorateError as `logInToHsmOnce` and `findHsmKey`. */
 export async function logInAndFindHsmSealKey(
-  library: IsolatedPkcs11Library,
-  session: IsolatedPkcs11Session,
+  library: OutOfProcessPkcs11Library,
+  session: OutOfProcessPkcs11Session,
   token: HsmToken,
   pin: Secret,
   { keyLabel, keyId }: HsmTokenSettings,

@@ -7,7 +7,7 @@ export interface FilePermissions {
   readonly gid: number;
 }
 
-export interface ServerUser {
+export interface VaultServerUnixUser {
   readonly name: string;
   readonly uid: number;
   /** Its own group and the others. */
@@ -24,7 +24,7 @@ const BITS = { read: 4, write: 2, execute: 1 } as const;
 export function hasFilePermission(
   what: keyof typeof BITS,
   { mode, uid, gid }: FilePermissions,
-  user: ServerUser,
+  user: VaultServerUnixUser,
 ): boolean {
   if (user.uid === 0) return true;
   const shift = uid === user.uid ? 6 : user.gids.includes(gid) ? 3 : 0;
@@ -32,7 +32,7 @@ export function hasFilePermission(
 }
 
 /** Finds a user in the texts of /etc/passwd and /etc/group; undefined when there is none such. */
-export function findSystemUser(name: string, passwd: string, group: string): ServerUser | undefined {
+export function findSystemUser(name: string, passwd: string, group: string): VaultServerUnixUser | undefined {
   const line = passwd.split('\n').find((one) => one.startsWith(`${name}:`));
   const [, , uid, gid] = line?.split(':') ?? [];
   if (uid === undefined || gid === undefined) return undefined;

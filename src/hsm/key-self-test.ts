@@ -1,9 +1,9 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { OaepHash } from './pkcs11/mechanisms.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { GcmCiphertext } from './pkcs11/gcm.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { bytesToHex, type EvaluatedHsmKey, MECHANISM_NAMES } from './seal-keys.ts';
 
 interface KeyTestOptions {
@@ -40,8 +40,8 @@ const AAD = new TextEncoder().encode('quorate hsm test');
  *   or when a tampered text was decrypted, and as `toPkcs11Error`.
  */
 export async function testSealKey(
-  library: IsolatedPkcs11Library,
-  session: IsolatedPkcs11Session,
+  library: OutOfProcessPkcs11Library,
+  session: OutOfProcessPkcs11Session,
   key: EvaluatedHsmKey,
   options: KeyTestOptions,
 ): Promise<KeyTestResult> {
@@ -78,7 +78,7 @@ interface CipherUnderTest<Text> {
 }
 
 function gcmWork(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   { key }: EvaluatedHsmKey,
 ): CipherUnderTest<GcmCiphertext & { readonly aad: Uint8Array }> {
   const ivs = new Set<string>();
@@ -101,7 +101,7 @@ function gcmWork(
 }
 
 function oaepWork(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   { key, publicKey }: EvaluatedHsmKey,
   { oaepHash, encryptOnToken = false }: KeyTestOptions,
 ): CipherUnderTest<Uint8Array> {
@@ -113,7 +113,7 @@ function oaepWork(
 }
 
 async function trial<Text>(
-  library: IsolatedPkcs11Library,
+  library: OutOfProcessPkcs11Library,
   { encrypt, decrypt, tampered }: CipherUnderTest<Text>,
   rounds: number,
 ): Promise<Omit<KeyTestResult, 'mechanism'>> {

@@ -3,16 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Pkcs11KeyInfo } from './pkcs11/keys.ts';
 import type { OaepHash } from './pkcs11/mechanisms.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import {
   bytesToHex,
   type EvaluatedHsmKey,
   evaluateHsmKeys,
   findMatchingHsmKeys,
   MECHANISM_NAMES,
-  dropPastExposureWarnings,
+  omitKeyHistoryWarnings,
 } from './seal-keys.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -49,8 +49,8 @@ interface TestedKey {
  * @throws QuorateError `hsm-mechanism-missing`, mostly before a key is made, and as `generateSealKey` and `testSealKey`.
  */
 export async function generateAndTestSealKey(
-  library: IsolatedPkcs11Library,
-  session: IsolatedPkcs11Session,
+  library: OutOfProcessPkcs11Library,
+  session: OutOfProcessPkcs11Session,
   token: HsmToken,
   request: KeyRequest,
 ): Promise<TestedKey> {
@@ -85,7 +85,10 @@ export async function generateAndTestSealKey(
  * @throws QuorateError `usage` (label), `hsm-key-exists` when label or id is taken (also where the reply of an earlier
  *   run was lost), `hsm-key-unfit` when the token made something else, and as `toPkcs11Error`.
  */
-export async function generateSealKey(session: IsolatedPkcs11Session, request: KeyRequest): Promise<EvaluatedHsmKey> {
+export async function generateSealKey(
+  session: OutOfProcessPkcs11Session,
+  request: KeyRequest,
+): Promise<EvaluatedHsmKey> {
   const { type, label, bits } = request;
   const labelBytes = new TextEncoder().encode(label).length;
   if (labelBytes === 0 || labelBytes > MAX_LABEL_BYTES) {
@@ -100,14 +103,14 @@ export async function generateSealKey(session: IsolatedPkcs11Session, request: K
   const made = evaluateHsmKeys(halves, new Set(halves))[0];
   if (made === undefined) throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return dropPastExposureWarnings(made);
+  if (unfit.length === 0) return omitKeyHistoryWarnings(made);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
   throw await destroyRejectedKey(session, halves, error);
 }
 
 /** Takes back what was made a moment ago, and nobody can have used. @returns the error that says so. */
 async function destroyRejectedKey(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   keys: readonly (Pkcs11KeyInfo | undefined)[],
   { code, message, hint }: QuorateError,
 ): Promise<QuorateError> {
@@ -118,7 +121,7 @@ async function destroyRejectedKey(
   return new QuorateError(code, `${message}; ${gone}`, omitUndefined({ hint }));
 }
 
-async function assertLabelAndIdUnused(session: IsolatedPkcs11Session, label: string, id: string): Promise<void> {
+async function assertLabelAndIdUnused(session: OutOfProcessPkcs11Session, label: string, id: string): Promise<void> {
   const taken = (await findMatchingHsmKeys(session, { label }))[0] ?? (await findMatchingHsmKeys(session, { id }))[0];
   if (taken === undefined) return;
   const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
@@ -129,7 +132,7 @@ async function assertLabelAndIdUnused(session: IsolatedPkcs11Session, label: str
 
 /** What the token made otherwise than ordered, where that matters; what it does counts, and not all that it says. */
 async function findGeneratedKeyProblem(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   halves: readonly Pkcs11KeyInfo[],
   bits: number,
 ): Promise<string | undefined> {

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { Secret } from '../core/secret.ts';
 
 /**
@@ -44,8 +44,8 @@ export function checkPinLockout(
  * @throws QuorateError as `checkPinLockout` and `Session.login`.
  */
 export async function logInToHsmOnce(
-  library: IsolatedPkcs11Library,
-  session: IsolatedPkcs11Session,
+  library: OutOfProcessPkcs11Library,
+  session: OutOfProcessPkcs11Session,
   token: HsmToken,
   pin: Secret,
   options: { readonly lastTry: boolean },

@@ -8,7 +8,7 @@ import {
   logInAndFindHsmSealKey,
   findConfiguredHsmToken,
   readConfiguredHsmPin,
-  type HsmTokenAccess,
+  type HsmConnectionContext,
 } from './configured-hsm-token.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -32,7 +32,7 @@ const ROUNDS = 3;
 export async function prepareNextSealKey(
   settings: HsmTokenSettings,
   label: string,
-  tools: HsmTokenAccess,
+  tools: HsmConnectionContext,
 ): Promise<PreparedKeyRotation> {
   const { oaepHash, encryptOnToken } = settings;
   const library = await tools.open(settings.lib);
@@ -81,7 +81,7 @@ export interface CurrentSealKey {
  */
 export async function readCurrentSealKeys(
   { tokens, timeout }: Pick<SealSettings, 'tokens' | 'timeout'>,
-  tools: HsmTokenAccess,
+  tools: HsmConnectionContext,
 ): Promise<ReadonlyMap<string, CurrentSealKey>> {
   const present = new Map<string, CurrentSealKey>();
   for (const settings of tokens) {
@@ -120,7 +120,7 @@ async function ignoreUnavailable<T>(work: Promise<T>): Promise<T | undefined> {
   }
 }
 
-function tryReadSealPin(settings: HsmTokenSettings, tools: HsmTokenAccess): Secret | undefined {
+function tryReadSealPin(settings: HsmTokenSettings, tools: HsmConnectionContext): Secret | undefined {
   try {
     return readConfiguredHsmPin(settings, tools);
   } catch (error) {

@@ -1,6 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
 import { type Pkcs11KeyFlag, type Pkcs11KeyInfo, buildKeyQuery } from './pkcs11/keys.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { SealMechanism } from './kms/envelope.ts';
 
 /** Which key is meant; both must fit where both are given, and with neither the token must have only one. */
@@ -27,7 +27,7 @@ export function parseKeyId(text: string): string {
 const MAX_LISTED_KEYS = 12;
 
 /** Every key that the session sees, judged. One question after the other: a shared partition can hold thousands. */
-export async function listHsmKeys(session: IsolatedPkcs11Session): Promise<EvaluatedHsmKey[]> {
+export async function listHsmKeys(session: OutOfProcessPkcs11Session): Promise<EvaluatedHsmKey[]> {
   const keys: Pkcs11KeyInfo[] = [];
   for (const handle of await session.findHandles()) keys.push(await session.describeKey({ handle }));
   return probeAndEvaluateKeys(session, keys);
@@ -35,7 +35,7 @@ export async function listHsmKeys(session: IsolatedPkcs11Session): Promise<Evalu
 
 /** The keys that fit, judged. No other key of the token is read. */
 export async function findMatchingHsmKeys(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   choice: HsmKeySelector,
 ): Promise<EvaluatedHsmKey[]> {
   const found = await session.findKeys(buildKeyQuery(choice));
@@ -57,7 +57,7 @@ export async function findMatchingHsmKeys(
  * The one key that is meant.
  * @throws QuorateError `hsm-key-missing`, naming what is there, or `hsm-key-ambiguous`.
  */
-export async function findHsmKey(session: IsolatedPkcs11Session, choice: HsmKeySelector): Promise<EvaluatedHsmKey> {
+export async function findHsmKey(session: OutOfProcessPkcs11Session, choice: HsmKeySelector): Promise<EvaluatedHsmKey> {
   const fitting =
     Object.keys(choice).length === 0 ? await listHsmKeys(session) : await findMatchingHsmKeys(session, choice);
   const [key, ...others] = fitting;
@@ -77,7 +77,7 @@ export async function findHsmKey(session: IsolatedPkcs11Session, choice: HsmKeyS
   return key;
 }
 
-async function describeAvailableKeys(session: IsolatedPkcs11Session): Promise<string> {
+async function describeAvailableKeys(session: OutOfProcessPkcs11Session): Promise<string> {
   const handles = await session.findHandles();
   const names = new Set<string>();
   // Both halves of a pair bear one name.
@@ -96,7 +96,7 @@ async function describeAvailableKeys(session: IsolatedPkcs11Session): Promise<st
 
 /** Whether a value is protected is seen by asking for it, where the token does not call it sensitive. */
 async function probeAndEvaluateKeys(
-  session: IsolatedPkcs11Session,
+  session: OutOfProcessPkcs11Session,
   keys: readonly Pkcs11KeyInfo[],
 ): Promise<EvaluatedHsmKey[]> {
   const kept = new Set<Pkcs11KeyInfo>();
@@ -152,7 +152,7 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: Rea
 }
 
 /** A key that was made this moment: what the token says of its past, which some never tell right, means nothing. */
-export function dropPastExposureWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
+export function omitKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 

@@ -13,7 +13,7 @@ export type HsmPinLocation =
   /** In the configuration itself, in clear. */
   | { readonly kind: 'stanza'; readonly pin: string };
 
-export interface SealStanzaHsmToken {
+export interface HsmTokenInSealStanza {
   readonly lib: string;
   readonly label: string;
   readonly serial?: string;
@@ -30,7 +30,7 @@ export interface SealStanzaHsmToken {
 export interface SealStanzaSpec {
   readonly server: ServerVariant;
   /** One, or with quorate-kms several, of which `threshold` decrypt. */
-  readonly tokens: readonly SealStanzaHsmToken[];
+  readonly tokens: readonly HsmTokenInSealStanza[];
   readonly threshold: number;
 }
 
@@ -61,7 +61,7 @@ export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec):
 
 type Setting = readonly [key: string, value: string];
 
-function pluginSettings(token: SealStanzaHsmToken, prefix: string): Setting[] {
+function pluginSettings(token: HsmTokenInSealStanza, prefix: string): Setting[] {
   const settings: Setting[] = [...tokenSettings(token), ...keySettings(token, token.mechanism)];
   const pin: Setting[] =
     token.pin.kind === 'file'
@@ -74,7 +74,7 @@ function pluginSettings(token: SealStanzaHsmToken, prefix: string): Setting[] {
   return [...settings, ...pin].map(([key, value]) => [`${prefix}${key}`, value]);
 }
 
-function ownSettings(token: SealStanzaHsmToken, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
+function ownSettings(token: HsmTokenInSealStanza, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
   if (token.pin.kind === 'file' || token.pin.kind === 'credential') {
     throw new QuorateError('usage', 'this type of server cannot read an HSM PIN from a file', {
       hint: `Use --pin-env: the server reads ${server === 'vault' ? 'VAULT_HSM_PIN' : 'BAO_HSM_PIN'} from its environment, which systemd can take from a file of mode 0600 (EnvironmentFile=).`,
@@ -85,7 +85,7 @@ function ownSettings(token: SealStanzaHsmToken, server: Exclude<ServerVariant, '
   return [...tokenSettings(rest), ...keySettings(token, MECHANISMS[token.mechanism]), ...pin];
 }
 
-function tokenSettings({ lib, label, serial, slot }: Omit<SealStanzaHsmToken, 'pin'>): Setting[] {
+function tokenSettings({ lib, label, serial, slot }: Omit<HsmTokenInSealStanza, 'pin'>): Setting[] {
   return [
     ['lib', lib],
     ...(label === '' ? [] : [['token_label', label] as const]),
@@ -94,7 +94,7 @@ function tokenSettings({ lib, label, serial, slot }: Omit<SealStanzaHsmToken, 'p
   ];
 }
 
-function keySettings({ keyLabel, keyId, oaepHash }: SealStanzaHsmToken, mechanism: string): Setting[] {
+function keySettings({ keyLabel, keyId, oaepHash }: HsmTokenInSealStanza, mechanism: string): Setting[] {
   return [
     ['key_label', keyLabel],
     ...(keyId === undefined ? [] : [['key_id', `0x${keyId}`] as const]),

@@ -10,7 +10,7 @@ import { PEER_FILES } from './cluster-files.ts';
 
 // Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
 // Should this process die before that, `read` ends and the server never starts.
-export const DELAYED_START_SCRIPT = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
+export const WAIT_THEN_EXEC_SHELL_SCRIPT = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
 const POLL_INTERVAL_MS = 40;
 /** One that cannot start ends; a busy machine takes long. */
 const START_TIMEOUT_MS = 120_000;
@@ -61,7 +61,7 @@ export class ServerProcess {
         '/bin/sh',
         [
           '-c',
-          DELAYED_START_SCRIPT,
+          WAIT_THEN_EXEC_SHELL_SCRIPT,
           'quorate-server',
           binary,
           'server',
@@ -129,7 +129,7 @@ export function isChildProcessRunning(child: ChildProcess): boolean {
 }
 
 /**
- * Lets a process that waits in `DELAYED_START_SCRIPT` run its program, once `guard` has passed its id to a watchdog.
+ * Lets a process that waits in `WAIT_THEN_EXEC_SHELL_SCRIPT` run its program, once `guard` has passed its id to a watchdog.
  * @throws QuorateError `program-failed` if the process could not be created.
  */
 export async function startProcessUnderWatchdog(

@@ -26,7 +26,7 @@ const schema = v.strictObject({
       config: v.string(),
     }),
   ),
-  /** The folder of a PostgreSQL server that was started with `buildPostgresProcessTagArgument`. */
+  /** The folder of a PostgreSQL server that was started with `buildArgumentIdentifyingPostgresProcess`. */
   postgres: v.optional(v.string()),
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
@@ -52,7 +52,7 @@ interface KeptServer {
  * Builds the argument by which `stopRunningRehearsal` identifies a PostgreSQL server: a custom setting, which has no effect. Its
  * working directory cannot be used, because root in a container may not read that of another user's process.
  */
-export function buildPostgresProcessTagArgument(folder: string): string {
+export function buildArgumentIdentifyingPostgresProcess(folder: string): string {
   return `--quorate.rehearsal=${folder}`;
 }
 
@@ -162,7 +162,7 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
   return [
     ...servers,
-    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresProcessTagArgument(postgres) },
+    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildArgumentIdentifyingPostgresProcess(postgres) },
   ];
 }
 

@@ -1,6 +1,6 @@
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
-import { listScriptCustodians, loadCeremonyScript } from '../ceremony/engine/load-script.ts';
+import { listCeremonyScriptCustodians, loadCeremonyScript } from '../ceremony/engine/load-script.ts';
 import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readCeremonyTemplate } from '../core/files/ceremony-templates.ts';
@@ -55,7 +55,7 @@ export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): 
 /** The names of all who take part. */
 export function listParticipantNames({ init, ceremony }: RehearsalPlan): readonly string[] {
   const names = [init, ...(ceremony === undefined ? [] : [ceremony])].flatMap((script) => [
-    ...listScriptCustodians(script).map(({ name }) => name),
+    ...listCeremonyScriptCustodians(script).map(({ name }) => name),
     script.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME,
     ...script.witnesses.map(({ name }) => name),
   ]);

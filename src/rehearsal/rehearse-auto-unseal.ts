@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
 import { writeNewFile } from '../core/files/files.ts';
-import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
+import type { Pkcs11LibraryOpener, OutOfProcessPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
 import { Secret } from '../core/secret.ts';
 import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
@@ -16,7 +16,7 @@ const KEY_LABEL = 'seal';
 
 /** What a seal of made-up HSMs is built with. */
 interface SealParts {
-  readonly open: OpenPkcs11;
+  readonly open: Pkcs11LibraryOpener;
   readonly module: string;
   /** Installs the KMS plugin into a folder, and gives the lines of the server's configuration for it. */
   readonly install: (folder: string) => Promise<readonly string[]>;
@@ -104,7 +104,7 @@ export async function createSoftHsmSeal(
   };
 }
 
-async function makeToken(library: IsolatedPkcs11Library, label: string, file: string): Promise<void> {
+async function makeToken(library: OutOfProcessPkcs11Library, label: string, file: string): Promise<void> {
   const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
   if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
   const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');

@@ -14,10 +14,10 @@ import type { SimulatedCustodian } from '../local-cluster/simulated-custodians.t
 import type { TransitSealServer } from './transit-seal-server.ts';
 import type { SealMigrationStanzas } from './simulated-operator.ts';
 import {
-  renderRehearsalExtraCeremonyScript,
+  renderSupportingCeremonyScript,
   renderRehearsalCeremonyScript,
   REHEARSAL_CLUSTER,
-  isInPlaceRestoreScript,
+  isInPlaceSnapshotRestoreScript,
 } from './render-ceremony-scripts.ts';
 import { restartAllPeers } from './rehearse-auto-unseal.ts';
 import type { RehearsalRunner } from './ceremony-runner.ts';
@@ -85,7 +85,7 @@ async function saveRehearsalSnapshot(
   say("Using a snapshot of the temporary cluster instead of the ceremony script's");
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
-  if (script.ceremony === 'restore-snapshot' && !isInPlaceRestoreScript(script)) {
+  if (script.ceremony === 'restore-snapshot' && !isInPlaceSnapshotRestoreScript(script)) {
     say('Stopping every peer');
     await cluster.stop('SIGTERM');
   }
@@ -112,7 +112,7 @@ async function simulateFailedRotation({
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
   say('Simulating a key rotation that fails after its snapshot, to test recovery');
-  const text = renderRehearsalExtraCeremonyScript(init, everybody, {
+  const text = renderSupportingCeremonyScript(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
     shares,

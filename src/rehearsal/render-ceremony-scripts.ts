@@ -2,7 +2,7 @@ import type { ApiWrite } from '../ceremony/plan/script-api-writes.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
 import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
-import { listScriptCustodians } from '../ceremony/engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../ceremony/engine/load-script.ts';
 import type { RootTokenPlan } from '../ceremony/plan/root-token-plan-schema.ts';
 import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
@@ -33,7 +33,7 @@ function renderRehearsalScript(
     ...person,
     ssh: { fingerprint: getSimulatedCustodian(people, person.name).sshFingerprint },
   });
-  const custodians = listScriptCustodians(script).map((one) => ({
+  const custodians = listCeremonyScriptCustodians(script).map((one) => ({
     ...withSsh(one),
     pgp: pgpOf(getSimulatedCustodian(people, one.name)),
   }));
@@ -68,7 +68,7 @@ const EARLY_VOTERS: ApiWrite = {
   data: { server_stabilization_time: '1s' },
 };
 
-export const isInPlaceRestoreScript = (script: BaseCeremonyScript | undefined): boolean =>
+export const isInPlaceSnapshotRestoreScript = (script: BaseCeremonyScript | undefined): boolean =>
   (script as { 'in-place'?: boolean } | undefined)?.['in-place'] === true;
 
 /** The ceremony policy of a real cluster allows no restore, until a quorum adds this rule. */
@@ -87,7 +87,7 @@ export function renderRehearsalInitScript(
   const writes = [
     ...(flavour === 'vault' && !isOwnInit ? [AUDIT_DEVICE] : []),
     ...(ceremony === undefined ? [] : [EARLY_VOTERS]),
-    ...init['first-writes'].map((one) => (isInPlaceRestoreScript(ceremony) ? withRestoreRule(one) : one)),
+    ...init['first-writes'].map((one) => (isInPlaceSnapshotRestoreScript(ceremony) ? withRestoreRule(one) : one)),
   ];
   return renderRehearsalScript(init, people, {
     'first-writes': withLocalAudit(writes, PEER_FILES.audit),
@@ -156,7 +156,7 @@ export function renderRehearsalCeremonyScript(
 }
 
 /** A ceremony that the rehearsal adds by itself, with the people of the init. */
-export function renderRehearsalExtraCeremonyScript(
+export function renderSupportingCeremonyScript(
   init: InitScript,
   people: readonly SimulatedCustodian[],
   fields: Fields,

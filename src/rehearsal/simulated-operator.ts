@@ -1,4 +1,4 @@
-import type { ParticipantInteraction, OperatorTask } from '../ceremony/people/participant-prompts.ts';
+import type { ParticipantInteraction, ServerOperatorInstruction } from '../ceremony/people/participant-prompts.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { replaceSealStanzas } from '../local-cluster/cluster-files.ts';
@@ -24,7 +24,11 @@ export function withSimulatedOperator(
   };
 }
 
-async function perform(task: OperatorTask, cluster: ThrowawayCluster, stanzas?: SealMigrationStanzas): Promise<void> {
+async function perform(
+  task: ServerOperatorInstruction,
+  cluster: ThrowawayCluster,
+  stanzas?: SealMigrationStanzas,
+): Promise<void> {
   if (task.action === 'set-data-aside') {
     await cluster.stop('SIGTERM');
     await Promise.all(cluster.peers.map((_, index) => cluster.wipe(index)));

@@ -2,7 +2,7 @@ import { readFileWithLimit } from '../core/files/files.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { GpgCli } from '../core/programs/gpg.ts';
-import { isObjectionPromptField } from '../ceremony/engine/manual-steps.ts';
+import { isPromptForObjections } from '../ceremony/engine/manual-steps.ts';
 import type {
   IssuedShare,
   ParticipantInteraction,
@@ -67,7 +67,7 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
     password: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
     act: ({ fields }) =>
       Promise.resolve(
-        Object.fromEntries(fields.map((field) => [field, isObjectionPromptField(field) ? 'none' : 'rehearsed'])),
+        Object.fromEntries(fields.map((field) => [field, isPromptForObjections(field) ? 'none' : 'rehearsed'])),
       ),
     acceptException: () => Promise.resolve(false),
     foreignProgress: () => Promise.resolve('reset'),

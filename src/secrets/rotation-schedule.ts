@@ -38,7 +38,7 @@ export function parseSecretMetadata(path: string, data: unknown, now: number): S
 }
 
 /** `unclear`: nobody can tell when it is due, as what is written there is no time. */
-export type RotationState = 'due' | 'soon' | 'good' | 'unscheduled' | 'unclear';
+export type SecretRotationStatus = 'due' | 'soon' | 'good' | 'unscheduled' | 'unclear';
 
 export interface RotationSchedule {
   /** Milliseconds since 1970. */
@@ -53,7 +53,7 @@ export interface RotationSchedule {
 export function evaluateRotationDue(
   { rotateEvery, written }: SecretMetadata,
   { now, every, within }: RotationSchedule,
-): { readonly state: RotationState; readonly due: number | undefined } {
+): { readonly state: SecretRotationStatus; readonly due: number | undefined } {
   const interval = rotateEvery === undefined ? every : parseDuration(rotateEvery);
   if (interval === undefined) return { state: rotateEvery === undefined ? 'unscheduled' : 'unclear', due: undefined };
   const due = written + interval * 1000;

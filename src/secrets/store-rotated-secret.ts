@@ -27,7 +27,7 @@ export function parseSecretFields(printed: Uint8Array): Fields | undefined {
 }
 
 /** Whether a secret has these fields, with these values. */
-export const secretHasFields = (data: unknown, fields: Fields): boolean =>
+export const secretMatchesFieldValues = (data: unknown, fields: Fields): boolean =>
   isRecord(data) &&
   Object.entries(fields).every(([name, value]) => Object.hasOwn(data, name) && isDeepStrictEqual(data[name], value));
 
@@ -87,7 +87,7 @@ export async function storeSecretFields(
   };
   let stored = 0;
   const change = (data: unknown, version: number): object | undefined => {
-    if (secretHasFields(data, fields)) {
+    if (secretMatchesFieldValues(data, fields)) {
       stored = version;
       return undefined;
     }

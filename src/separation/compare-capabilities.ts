@@ -10,7 +10,7 @@ import { CAPABILITY_BITS } from './policy/parse.ts';
 import { isTemplatedPath } from './policy/template.ts';
 import {
   buildTemplateCacheKey,
-  renderCredentialRules,
+  renderTokenPolicyRules,
   type CapabilityProbe,
   renderPolicyRules,
 } from './access-analysis/policy-evaluator.ts';
@@ -113,7 +113,7 @@ export async function compareCapabilitiesWithServer(
     const token = parseAuthResponse(made)?.token;
     const paths = [...question.paths].filter((path) => path.startsWith(place) && path.length > place.length);
     const acl = new Acl(
-      renderCredentialRules(world, credential).flatMap(({ rules }) => rules.filter((one) => one !== undefined)),
+      renderTokenPolicyRules(world, credential).flatMap(({ rules }) => rules.filter((one) => one !== undefined)),
     );
     const found: CapabilityMismatch[] = [];
     for (let from = 0; from < paths.length; from += MAX_PATHS_PER_REQUEST) {

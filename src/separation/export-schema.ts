@@ -2,13 +2,13 @@ import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 
 /** The version of what `quorate separation export` writes. See docs/format-separation.md. */
-export const SEPARATION_EXPORT_FORMAT = 'quorate-separation/2';
+export const CLUSTER_POLICY_EXPORT_FORMAT = 'quorate-separation/2';
 /** The first version, which does not say who signs what logins trust. It is still read. */
 const LEGACY_EXPORT_FORMAT = 'quorate-separation/1';
 /** What its SSH signature is for: one that was made for a record or a roster is void here. */
-export const EXPORT_SIGNATURE_NAMESPACE = 'quorate-separation';
+export const POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE = 'quorate-separation';
 /** Bytes. A cluster with 5,000 entities comes to about 4 MiB. */
-export const MAX_EXPORT_BYTES = 256 << 20;
+export const MAX_POLICY_EXPORT_BYTES = 256 << 20;
 
 const text = v.pipe(v.string(), v.maxLength(4096));
 const texts = v.array(text);
@@ -129,7 +129,7 @@ const namespace = v.strictObject({
 });
 
 const exportSchema = v.strictObject({
-  format: v.picklist([SEPARATION_EXPORT_FORMAT, LEGACY_EXPORT_FORMAT]),
+  format: v.picklist([CLUSTER_POLICY_EXPORT_FORMAT, LEGACY_EXPORT_FORMAT]),
   /** As `quorate.yaml` calls it. */
   cluster: text,
   clusterId: v.pipe(v.string(), v.uuid()),
@@ -150,22 +150,22 @@ const exportSchema = v.strictObject({
   unread: v.array(v.strictObject({ namespace: namespacePath, path: text, why: text })),
 });
 
-export type SeparationExport = v.InferOutput<typeof exportSchema>;
+export type ClusterPolicyExport = v.InferOutput<typeof exportSchema>;
 export type ExportedNamespace = v.InferOutput<typeof namespace>;
 export type ExportedRole = v.InferOutput<typeof role>;
 export type ExportedEntity = v.InferOutput<typeof entity>;
 export type ExportedGroup = v.InferOutput<typeof group>;
-export type ExportedToken = v.InferOutput<typeof token>;
+export type ExportedTokenMetadata = v.InferOutput<typeof token>;
 export type ExportedMount = v.InferOutput<typeof mount>;
-export type UnreadablePath = SeparationExport['unread'][number];
+export type UnreadablePath = ClusterPolicyExport['unread'][number];
 
 /** Whether an export is of the first version, and so lacks what a whole proof needs. */
-export function isLegacyExport({ format }: SeparationExport): boolean {
+export function isLegacyPolicyExport({ format }: ClusterPolicyExport): boolean {
   return format === LEGACY_EXPORT_FORMAT;
 }
 
 /** The bytes of an export, which are signed as they are. */
-export function serialiseSeparationExport(value: SeparationExport): string {
+export function serialiseClusterPolicyExport(value: ClusterPolicyExport): string {
   return `${JSON.stringify(value, undefined, 1)}\n`;
 }
 
@@ -174,13 +174,13 @@ export function serialiseSeparationExport(value: SeparationExport): string {
  * @param file for messages.
  * @throws QuorateError `document-invalid`, with the places that are wrong and never their values.
  */
-export function parseSeparationExport(content: string, file: string): SeparationExport {
+export function parseClusterPolicyExport(content: string, file: string): ClusterPolicyExport {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), exportSchema), content, { abortEarly: true });
   if (result.success) return result.output;
   const place = v.getDotPath(result.issues[0]);
   throw new QuorateError(
     'document-invalid',
-    `${file} is not in the format ${SEPARATION_EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
+    `${file} is not in the format ${CLUSTER_POLICY_EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
     {
       hint: 'Create the file with quorate separation export. This file may be incomplete, or from another version.',
     },

@@ -1,10 +1,12 @@
 import { BlockList, isIPv6 } from 'node:net';
-import type { WatchException } from '../config/watch.ts';
+import type { AlertSuppressionRule } from '../config/watch.ts';
 import type { WatchFinding } from './finding.ts';
 import { compilePathPatterns } from './path-pattern.ts';
 
 /** Returns a test for findings that an exception in `quorate.yaml` covers. */
-export function createAlertExceptionMatcher(exceptions: readonly WatchException[]): (finding: WatchFinding) => boolean {
+export function createAlertExceptionMatcher(
+  exceptions: readonly AlertSuppressionRule[],
+): (finding: WatchFinding) => boolean {
   const known = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
     const network = from === undefined ? undefined : createCidrMatcher(from);
     const paths = path === undefined ? undefined : compilePathPatterns(path);

@@ -5,7 +5,7 @@ import type { AuditEntry } from '../vault/audit/entry.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import { CANARY_PATH_PREFIX } from './watcher.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
-import type { WatchRuleAlertTemplate, WatchRule } from './rule.ts';
+import type { AlertRuleTemplate, WatchRule } from './rule.ts';
 
 /** Between two requests, in milliseconds. */
 const CANARY_INTERVAL_MS = 60_000;
@@ -13,7 +13,7 @@ const CANARY_INTERVAL_MS = 60_000;
 const LOG_ARRIVAL_TIMEOUT_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 5000;
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'audit-silent',
   severity: 'critical',
   why: 'The server responds, but its requests reach none of the watched audit logs. With auditing disabled, an attacker can act undetected.',

@@ -1,4 +1,4 @@
-import type { CustomAlertRule, WatchConfig, WatchException } from '../config/watch.ts';
+import type { CustomAlertRule, AuditWatchConfig, AlertSuppressionRule } from '../config/watch.ts';
 
 /** The built-in rules whose alerts are about one request, and so have a path, an operation and a result. */
 const REQUEST_RULES = [
@@ -40,20 +40,23 @@ const findPathProblems = (paths: readonly string[] = [], operations?: readonly s
   });
 
 /** Describes the paths in users' rules that no request can match. These are warnings, because such files were accepted. */
-export const findUnmatchableRules = (rules: readonly CustomAlertRule[]): string[] =>
+export const findAlertRulesThatNeverMatch = (rules: readonly CustomAlertRule[]): string[] =>
   rules.flatMap(({ name, paths, operations }) =>
     findPathProblems(paths, operations).map((problem) => `the rule ${name} ${problem}`),
   );
 
 /** Describes the exceptions that cannot match an alert. */
-export function findUnmatchableExceptions({ exceptions, rules }: Pick<WatchConfig, 'exceptions' | 'rules'>): string[] {
+export function findAlertExceptionsThatNeverMatch({
+  exceptions,
+  rules,
+}: Pick<AuditWatchConfig, 'exceptions' | 'rules'>): string[] {
   const own = rules.map(({ name }) => name);
   return exceptions.flatMap((exception, index) =>
     findExceptionProblems(exception, own).map((problem) => `exception ${index + 1} (${exception.reason}) ${problem}`),
   );
 }
 
-function findExceptionProblems(exception: WatchException, own: readonly string[]): string[] {
+function findExceptionProblems(exception: AlertSuppressionRule, own: readonly string[]): string[] {
   const { rules, path, operation, refused, since, until } = exception;
   const known = [...BUILT_IN_WATCH_RULES, ...own];
   const hasRequestField = [path, operation, refused].some((field) => field !== undefined);

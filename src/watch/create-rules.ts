@@ -1,4 +1,4 @@
-import type { WatchConfig } from '../config/watch.ts';
+import type { AuditWatchConfig } from '../config/watch.ts';
 import { SpikeRule } from './baseline/spikes.ts';
 import type { WatchRule } from './rule.ts';
 import { createConfigurationChangeRule } from './rules/configuration-change.ts';
@@ -9,7 +9,7 @@ import { createNewNetworkRule } from './rules/login-from-new-network.ts';
 import { createBoundCidrViolationRule } from './rules/bound-cidr-violation.ts';
 import { createCustomRule } from './rules/custom.ts';
 import { createPrivilegedPathRule } from './rules/privileged-path.ts';
-import { createQuorumOperationRule } from './rules/unrecorded-key-operation.ts';
+import { createUnrecordedKeyOperationRule } from './rules/unrecorded-key-operation.ts';
 import { rootTokenRule } from './rules/root-token.ts';
 import { createMultipleShareAccessRule } from './rules/multiple-share-access.ts';
 import { WalletSharePathDetector } from './rules/wallet-share-paths.ts';
@@ -34,7 +34,7 @@ type Rules = Readonly<Record<string, WatchRule>>;
  */
 export function createWatchRules(
   { writerOf, wallets, nodeRoles }: WatchRuleContext = {},
-  settings: Partial<Pick<WatchConfig, 'rules' | 'false-alarms-a-month'>> = {},
+  settings: Partial<Pick<AuditWatchConfig, 'rules' | 'false-alarms-a-month'>> = {},
   warn?: (problem: string) => void,
 ): Rules & { readonly spike: SpikeRule } {
   const shares = new WalletSharePathDetector(wallets);
@@ -42,7 +42,7 @@ export function createWatchRules(
     // The space keeps a user's rule from replacing a built-in one of the same name, or being replaced by it.
     ...Object.fromEntries((settings.rules ?? []).map((one) => [`own ${one.name}`, createCustomRule(one, warn)])),
     'root-token': rootTokenRule,
-    'quorum-operation': createQuorumOperationRule(),
+    'quorum-operation': createUnrecordedKeyOperationRule(),
     'privileged-path': createPrivilegedPathRule(),
     'key-material': createKeyMaterialRule(),
     'configuration': createConfigurationChangeRule(writerOf),

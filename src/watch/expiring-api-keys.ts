@@ -4,7 +4,7 @@ import { type QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts'
 import type { AuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
-import { type WatchRuleAlertTemplate, isWriteRequest, type WatchRule } from './rule.ts';
+import { type AlertRuleTemplate, isWriteRequest, type WatchRule } from './rule.ts';
 import { formatUtcMinute } from '../core/text-layout.ts';
 
 /** Between two looks, in milliseconds; after one that failed, and while people wait for an alert to end. */
@@ -13,14 +13,14 @@ const RECHECK_INTERVAL_MS = 60_000;
 /** So long people are told of a key that has expired, and that nobody has replaced. */
 const EXPIRED_KEY_ALERT_MS = 7 * 86_400_000;
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'expiring-key',
   severity: 'warning',
   why: 'A job or service logs in with this API key, and cannot log in after the key expires.',
   next: 'Issue a new API key with quorate access key rotate, give it to the job or service, and revoke the old key.',
   quiet: 86_400,
 };
-const LIST_FAILED_ADVICE: WatchRuleAlertTemplate = {
+const LIST_FAILED_ADVICE: AlertRuleTemplate = {
   ...ADVICE,
   why: 'Expiring API keys are not detected until quorate watch can log in and list them again.',
   next: 'Check watch: auth in quorate.yaml. Its credentials may have expired, or its policy may lack a capability.',

@@ -41,9 +41,9 @@ export type AlertSeverity = WatchFinding['severity'];
 export interface Alert extends OpenAlert {
   readonly state: 'opened' | 'resolved';
 }
-type OpenAlert = Readonly<Omit<v.InferOutput<typeof openAlertSchema>, 'state'>>;
+type OpenAlert = Readonly<Omit<v.InferOutput<typeof activeAlertSchema>, 'state'>>;
 /** One that goes on, as it is saved. */
-export const openAlertSchema = v.object({
+export const activeAlertSchema = v.object({
   state: v.literal('opened'),
   /** As it was last seen. */
   finding: findingSchema,

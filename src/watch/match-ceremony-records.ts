@@ -1,5 +1,5 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/recorded-ceremonies.ts';
-import { SetupChangeRecords } from '../vault/setup/setup-change-records.ts';
+import { PlannedVaultChangeRecords } from '../vault/setup/setup-change-records.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
@@ -21,14 +21,14 @@ interface DeferredFinding {
 /** Says which findings the record of a ceremony explains, or what a setup has left word of. */
 export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
-  readonly #setups: SetupChangeRecords;
+  readonly #setups: PlannedVaultChangeRecords;
   readonly #folder: string;
 
   /** @param folder of the records. */
   constructor(folder: string) {
     this.#folder = folder;
     this.#records = new RecordedCeremonies(folder);
-    this.#setups = new SetupChangeRecords(folder);
+    this.#setups = new PlannedVaultChangeRecords(folder);
   }
 
   /** Reads what was recorded since. What cannot be read explains nothing. @returns the first such thing, if any. */

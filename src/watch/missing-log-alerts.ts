@@ -1,16 +1,16 @@
 import { UNREADABLE_LOG_HINT } from '../vault/audit/read.ts';
 import type { WatchFinding } from './finding.ts';
-import type { WatchRuleAlertTemplate } from './rule.ts';
+import type { AlertRuleTemplate } from './rule.ts';
 
 /* Findings about a log itself. */
 
-export const MISSING_LOG_ADVICE: WatchRuleAlertTemplate = {
+export const MISSING_LOG_ADVICE: AlertRuleTemplate = {
   rule: 'audit-log-missing',
   severity: 'critical',
   why: "The server's requests are not being written to a readable audit log.",
   next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
-const GAP: WatchRuleAlertTemplate = {
+const GAP: AlertRuleTemplate = {
   rule: 'audit-gap',
   severity: 'critical',
   why: 'The requests in the missing or unreadable lines were not evaluated. An attacker may have altered the log to hide them.',
@@ -33,7 +33,7 @@ export function createMissingLogFinding(log: string, state: 'missing' | 'deleted
   return { ...finding, what: `${log} has ended`, next };
 }
 
-export const createLostLinesFinding = (log: string, at: number): WatchFinding => ({
+export const createLostLogLinesFinding = (log: string, at: number): WatchFinding => ({
   ...GAP,
   // Each loss is a separate alert.
   subject: `${log} ${at}`,
@@ -42,7 +42,7 @@ export const createLostLinesFinding = (log: string, at: number): WatchFinding =>
   at,
 });
 
-export const createUnreadableLinesFinding = (log: string, count: number, at: number): WatchFinding => ({
+export const createUnreadableLogLinesFinding = (log: string, count: number, at: number): WatchFinding => ({
   ...GAP,
   subject: `${log} damaged`,
   what: `${log} has damaged lines: ${count}`,

@@ -33,14 +33,11 @@ export interface WatchRule {
 }
 
 /** What all findings of one rule have in common; docs/watch.md explains each under its name. */
-export type WatchRuleAlertTemplate = Pick<
-  WatchFinding,
-  'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'
->;
+export type AlertRuleTemplate = Pick<WatchFinding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
 
 /** What a call shows: who made it, from where, and when. */
 export function createRequestFinding(
-  advice: WatchRuleAlertTemplate,
+  advice: AlertRuleTemplate,
   entry: AuditEntry,
   at: number,
   seen: Pick<WatchFinding, 'subject' | 'what'> & Partial<Pick<WatchFinding, 'labels' | 'severity' | 'releasedWhat'>>,

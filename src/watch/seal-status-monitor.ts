@@ -4,7 +4,7 @@ import type { Peer } from '../vault/cluster/peer.ts';
 import type { CeremonyRecordMatcher } from './match-ceremony-records.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { RekeyPoller } from './rekey-poller.ts';
-import type { WatchRuleAlertTemplate } from './rule.ts';
+import type { AlertRuleTemplate } from './rule.ts';
 
 /** Between two questions, in milliseconds. */
 const POLL_INTERVAL_MS = 5000;
@@ -16,25 +16,25 @@ const RECENT_UNSEAL_MS = 120_000;
 /** So far the clock of who held a ceremony may be behind. */
 const MAX_CLOCK_SKEW_MS = 10_000;
 
-const SEALED: WatchRuleAlertTemplate = {
+const SEALED: AlertRuleTemplate = {
   rule: 'sealed',
   severity: 'critical',
   why: 'A sealed server serves no requests. A server is sealed after a restart, or when an operator seals it.',
   next: 'If this is not planned maintenance, find the cause. Then unseal the server: quorate unseal.',
 };
-const UNSEALED: WatchRuleAlertTemplate = {
+const UNSEALED: AlertRuleTemplate = {
   rule: 'unsealed',
   severity: 'warning',
   why: 'Unsealing requires a threshold of unseal key shares, and is not written to the audit log.',
   next: 'Ask the custodians whether they submitted their shares. If they did not, rotate the shares: quorate rotate-root-key.',
 };
-const UNREACHABLE: WatchRuleAlertTemplate = {
+const UNREACHABLE: AlertRuleTemplate = {
   rule: 'unreachable',
   severity: 'warning',
   why: 'An unreachable server cannot be monitored, and a cluster that loses its Raft quorum stops.',
   next: 'Check the server and its network connection.',
 };
-const LEADERLESS: WatchRuleAlertTemplate = {
+const LEADERLESS: AlertRuleTemplate = {
   rule: 'no-leader',
   severity: 'critical',
   releasedWhat: 'no server leads',
@@ -66,11 +66,11 @@ export function createSealStatusMonitor(
     if (now < due || signal.aborted) return;
     due = now + POLL_INTERVAL_MS;
     const surveys = await fetchPeerStatuses(peers, { timeout: STATUS_TIMEOUT_MS, signal }).catch(() => []);
-    const tell = (advice: WatchRuleAlertTemplate, subject: string, what: string, quiet?: number): void => {
+    const tell = (advice: AlertRuleTemplate, subject: string, what: string, quiet?: number): void => {
       watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
     };
     /** Tells of a trouble once it lasts, and when it is over. */
-    const judge = (advice: WatchRuleAlertTemplate, subject: string, what: string | undefined, grace: number): void => {
+    const judge = (advice: AlertRuleTemplate, subject: string, what: string | undefined, grace: number): void => {
       const key = `${advice.rule} ${subject}`;
       if (what === undefined) {
         since.delete(key);

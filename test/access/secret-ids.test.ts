@@ -1,18 +1,10 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import {
-  type AccessKey,
-  filterExpiringAccessKeys,
-  filterRotatedKeysDueForRevocation,
-} from '../../src/access/secret-ids.ts';
-import {
-  isAccessKeyAbsentFromAuditLogs,
-  type AccessKeyUsage,
-  readAccessKeyUsage,
-} from '../../src/access/access-key-last-use.ts';
+import { type ApiKey, filterExpiringApiKeys, listReplacedApiKeysToRevoke } from '../../src/access/secret-ids.ts';
+import { isApiKeyUnusedInAuditLogs, type ApiKeyUsage, readApiKeyUsage } from '../../src/access/access-key-last-use.ts';
 
 const DAY = 86_400_000;
-const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
+const key = (accessor: string, more: Partial<ApiKey> = {}): ApiKey => ({
   ...{ accessor, holder: 'x', id: accessor, created: 0, expires: undefined, ttl: 0, networks: [] },
   ...{ replaces: undefined, overlapEnds: undefined, used: undefined, ...more },
 });
@@ -20,14 +12,14 @@ const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
 describe('keys', () => {
   it('expire soon by their time, and never without one', () => {
     const keys = [key('never'), key('soon', { expires: 3 * DAY }), key('late', { expires: 30 * DAY })];
-    expect(filterExpiringAccessKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
-    expect(filterExpiringAccessKeys(keys, 2, 0)).toEqual([]);
+    expect(filterExpiringApiKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
+    expect(filterExpiringApiKeys(keys, 2, 0)).toEqual([]);
   });
 
   it('have to go once their overlap is over, and not before', () => {
     const keys = [key('old'), key('new', { replaces: 'old', overlapEnds: DAY })];
-    expect(filterRotatedKeysDueForRevocation(keys, DAY - 1)).toEqual([]);
-    expect(filterRotatedKeysDueForRevocation(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
+    expect(listReplacedApiKeysToRevoke(keys, DAY - 1)).toEqual([]);
+    expect(listReplacedApiKeysToRevoke(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
   });
 });
 
@@ -40,8 +32,8 @@ describe('the last use of a key', () => {
       request: { operation: 'update', path: 'auth/approle/login', remote_address: from },
       ...more,
     });
-  const read = (...logs: readonly (readonly string[])[]): Promise<AccessKeyUsage> =>
-    readAccessKeyUsage(logs.map((lines) => ({ name: 'log', stream: Readable.from([Buffer.from(lines.join('\n'))]) })));
+  const read = (...logs: readonly (readonly string[])[]): Promise<ApiKeyUsage> =>
+    readApiKeyUsage(logs.map((lines) => ({ name: 'log', stream: Readable.from([Buffer.from(lines.join('\n'))]) })));
   const first = login('2026-12-01T00:00:00Z', '10.0.0.1');
 
   it('is its latest successful login in any log', async () => {
@@ -51,12 +43,12 @@ describe('the last use of a key', () => {
   });
 
   it('is known to be absent only if the logs were understood and would show the key', async () => {
-    expect(isAccessKeyAbsentFromAuditLogs(key('b2'), await read([first]))).toBe(true);
-    expect(isAccessKeyAbsentFromAuditLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
+    expect(isApiKeyUnusedInAuditLogs(key('b2'), await read([first]))).toBe(true);
+    expect(isApiKeyUnusedInAuditLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
     const request = { id: '2', operation: 'update', path: 'auth/approle/login', mount_type: 'approle' };
     const unanswered = login('2026-12-02T00:00:00Z', '', { type: 'request', request });
     for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']], [[first, unanswered]]]) {
-      expect(isAccessKeyAbsentFromAuditLogs(key('b2'), await read(...logs))).toBe(false);
+      expect(isApiKeyUnusedInAuditLogs(key('b2'), await read(...logs))).toBe(false);
     }
   });
 });

@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { IdempotencyEntry } from '../../src/credentials/idempotency-store.ts';
-import { IdempotencyKey, type IdempotentIssueSteps, issueIdempotently } from '../../src/credentials/idempotency.ts';
+import {
+  IdempotencyKey,
+  type IdempotentIssuanceCallbacks,
+  issueCredentialIdempotently,
+} from '../../src/credentials/idempotency.ts';
 import type { ResponseFields } from '../../src/vault/responses/parse.ts';
 import { codeOf } from '../support/errors.ts';
 
@@ -21,19 +25,19 @@ function createStore(entry?: IdempotencyEntry, isContested = false) {
   return { stored, open: () => new IdempotencyKey(() => Promise.resolve(store)) };
 }
 
-const issuance = (name: string, discarded: string[]): IdempotentIssueSteps<string> => ({
+const issuance = (name: string, discarded: string[]): IdempotentIssuanceCallbacks<string> => ({
   restore: ({ id }) => Promise.resolve(String(id)),
   claim: () => ({ issue: () => Promise.resolve(name) }),
   serialize: (id) => ({ id }),
   discard: (id) => Promise.resolve(discarded.push(id)),
 });
 
-describe('issueIdempotently', () => {
+describe('issueCredentialIdempotently', () => {
   it('gives concurrent jobs one credential, and revokes the others', async () => {
     const { open, stored } = createStore();
     const discarded: string[] = [];
     const issued = await Promise.all(
-      ['a', 'b', 'c'].map((name) => issueIdempotently(open(), issuance(name, discarded))),
+      ['a', 'b', 'c'].map((name) => issueCredentialIdempotently(open(), issuance(name, discarded))),
     );
     expect(new Set(issued).size).toBe(1);
     expect([...discarded, issued[0]].toSorted()).toEqual(['a', 'b', 'c']);
@@ -42,16 +46,16 @@ describe('issueIdempotently', () => {
 
   it('revokes every credential that it could not store', async () => {
     const discarded: string[] = [];
-    expect(await codeOf(issueIdempotently(createStore(undefined, true).open(), issuance('x', discarded)))).toBe(
-      'idempotency-busy',
-    );
+    expect(
+      await codeOf(issueCredentialIdempotently(createStore(undefined, true).open(), issuance('x', discarded))),
+    ).toBe('idempotency-busy');
     expect(discarded).toHaveLength(8);
   });
 
   it("revokes a dead job's claim, and stores its own before it issues", async () => {
     const { open, stored } = createStore({ state: 'claimed', claim: 'dead', box: '{"token":"old"}' });
     const steps: unknown[] = [];
-    await issueIdempotently(open(), {
+    await issueCredentialIdempotently(open(), {
       ...issuance('x', []),
       takeOver: ({ token }) => Promise.resolve(void steps.push(token)),
       claim: () => ({
@@ -73,7 +77,7 @@ describe('issueIdempotently', () => {
     const issue = (): Promise<string> =>
       (requests += 1) === 1 ? Promise.reject(new QuorateError('credential-reply-lost', 'lost')) : Promise.resolve('x');
     const claim = () => ({ issue, abandon: () => Promise.resolve(isRevoked) });
-    expect([await codeOf(issueIdempotently(undefined, { ...issuance('x', []), claim })), requests]).toEqual([
+    expect([await codeOf(issueCredentialIdempotently(undefined, { ...issuance('x', []), claim })), requests]).toEqual([
       code,
       expected,
     ]);

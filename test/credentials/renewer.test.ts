@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { AutoRenewer } from '../../src/credentials/renewer.ts';
+import { TokenOrLeaseRenewer } from '../../src/credentials/renewer.ts';
 import type { RenewalResult } from '../../src/vault/auth/token-lifecycle.ts';
 import { TestClock } from '../support/clock.ts';
 
@@ -10,7 +10,7 @@ function start(answer: (elapsedMs: number) => RenewalResult | QuorateError) {
   const clock = new TestClock();
   const started = clock.now();
   const [times, warnings]: [number[], string[]] = [[], []];
-  const renewer = new AutoRenewer({
+  const renewer = new TokenOrLeaseRenewer({
     subject: 'the lease',
     expiresAt: started + MINUTE,
     renew() {

@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   expandPathVariables,
-  parseVariableTemplate,
+  parseEnvValueWithSecretReferences,
   parseSecretSelector,
-  deriveVariableName,
+  deriveEnvVariableName,
 } from '../../src/credentials/secret-selector.ts';
 import { parseRoleOption } from '../../src/credentials/parse-role-option.ts';
 import { codeOf } from '../support/errors.ts';
@@ -15,16 +15,16 @@ const code = (call: () => unknown): Promise<string | undefined> => codeOf(Promis
 describe('a value of a .env file', () => {
   it('refers to a field by an address, or within a text', () => {
     const password = { path: 'secret/app', field: 'password' };
-    expect(parseVariableTemplate('A', 'kv://secret/app/password')).toEqual([password]);
-    expect(parseVariableTemplate('A', 'kv://secret/app#password')).toEqual([password]);
-    expect(parseVariableTemplate('A', 'x:{{ kv://secret/app/password }}@{{kv://secret/app#a/b}}')).toEqual([
+    expect(parseEnvValueWithSecretReferences('A', 'kv://secret/app/password')).toEqual([password]);
+    expect(parseEnvValueWithSecretReferences('A', 'kv://secret/app#password')).toEqual([password]);
+    expect(parseEnvValueWithSecretReferences('A', 'x:{{ kv://secret/app/password }}@{{kv://secret/app#a/b}}')).toEqual([
       ...['x:', password, '@'],
       ...[{ path: 'secret/app', field: 'a/b' }, ''],
     ]);
   });
 
   it.each(['plain', '', 'https://x/y', '{{ other }}', '$HOME'])('is a text where it refers to nothing: %j', (value) => {
-    expect(parseVariableTemplate('A', value)).toBeUndefined();
+    expect(parseEnvValueWithSecretReferences('A', value)).toBeUndefined();
   });
 
   it.each([
@@ -36,7 +36,7 @@ describe('a value of a .env file', () => {
     'x{{ kv://secret/app/a',
     'kv://secret/app/a,prefix=A',
   ])('is refused where it names no field: %s', async (value) => {
-    expect(await code(() => parseVariableTemplate('A', value))).toBe('document-invalid');
+    expect(await code(() => parseEnvValueWithSecretReferences('A', value))).toBe('document-invalid');
   });
 });
 
@@ -56,7 +56,7 @@ describe('--kv', () => {
   );
 
   it('makes variables of fields, but none that change how programs run', async () => {
-    const name = (field: string): string => deriveVariableName({ path: 'secret/app', field });
+    const name = (field: string): string => deriveEnvVariableName({ path: 'secret/app', field });
     expect(['db-password', 'apiKey', 'a.b'].map(name)).toEqual(['DB_PASSWORD', 'APIKEY', 'A_B']);
     for (const field of ['LD_PRELOAD', 'path', 'node-options', '1st', 'é']) {
       expect([field, await code(() => name(field))]).toEqual([field, 'usage']);
@@ -79,7 +79,7 @@ describe('the settings of a selector', () => {
       isBase64: true,
       isFile: true,
     });
-    expect(parseVariableTemplate('A', 'kv://secret/app/a,version=2')).toEqual([
+    expect(parseEnvValueWithSecretReferences('A', 'kv://secret/app/a,version=2')).toEqual([
       { path: 'secret/app', field: 'a', version: 2 },
     ]);
   });
@@ -97,7 +97,7 @@ describe('the settings of a selector', () => {
 
   it('keep a name as it is written, unless it changes how programs run', async () => {
     const name = (field: string, prefix = ''): string =>
-      deriveVariableName({ path: 'secret/app', field, prefix, keepsNames: true });
+      deriveEnvVariableName({ path: 'secret/app', field, prefix, keepsNames: true });
     expect([name('spring.datasource.password'), name('PATH', 'APP_')]).toEqual([
       'spring.datasource.password',
       'APP_PATH',
@@ -127,7 +127,10 @@ describe('the settings of a selector', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const text = pieces.join('');
-        for (const parse of [() => [parseSecretSelector(text)], () => parseVariableTemplate('A', text) ?? []]) {
+        for (const parse of [
+          () => [parseSecretSelector(text)],
+          () => parseEnvValueWithSecretReferences('A', text) ?? [],
+        ]) {
           try {
             const paths = parse().flatMap((part) => (typeof part === 'string' ? [] : part.path.split('?', 1)));
             for (const path of paths) expect(path).toMatch(/^[^/]+(?:\/[^/]*)*$/);

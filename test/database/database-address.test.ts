@@ -5,7 +5,7 @@ import {
   parseConnectionUrl,
   parseDatabaseAddress,
   withMongodbAuthSource,
-  formatPortList,
+  formatDatabasePorts,
 } from '../../src/database/database-address.ts';
 import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { codeOf } from '../support/errors.ts';
@@ -115,7 +115,11 @@ describe('an address of a database', () => {
       parseDatabaseAddress(`postgresql://${text}`),
       parseConnectionUrl(`postgresql://{{username}}:{{password}}@${text}`),
     ]) {
-      expect([target.host, formatPortList(target), target.database]).toEqual(['db1.example,db2.example', port, 'app']);
+      expect([target.host, formatDatabasePorts(target), target.database]).toEqual([
+        'db1.example,db2.example',
+        port,
+        'app',
+      ]);
       expect(() => requireSingleHost(target)).toThrow('several hosts');
     }
   });

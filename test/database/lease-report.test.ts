@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { describeLateRevocation, type DatabaseLeaseReport } from '../../src/database/lease-report.ts';
+import { describeRevocationAtEndOfRun, type DatabaseLeaseReport } from '../../src/database/lease-report.ts';
 import type { DatabaseRevocationCheck } from '../../src/database/verify-revoked.ts';
 
 const TIME = '2026-01-01T00:00:00.000Z';
@@ -24,7 +24,7 @@ function unrevokedReceipt(database?: DatabaseRevocationCheck): DatabaseLeaseRepo
 
 describe('an earlier database user that is revoked only at the end of the run', () => {
   it('is proved by its lease without --prove', () => {
-    expect(describeLateRevocation(unrevokedReceipt(), REVOKED)).toMatchObject({
+    expect(describeRevocationAtEndOfRun(unrevokedReceipt(), REVOKED)).toMatchObject({
       state: 'proved',
       facts: { revoked: REVOKED, proof: { lease: 'gone' } },
       left: [],
@@ -33,7 +33,7 @@ describe('an earlier database user that is revoked only at the end of the run', 
 
   it('is proved if the database refused it after the first attempt', () => {
     const database = { login: 'refused', session: 'none' } as const;
-    expect(describeLateRevocation(unrevokedReceipt(database), REVOKED)).toMatchObject({
+    expect(describeRevocationAtEndOfRun(unrevokedReceipt(database), REVOKED)).toMatchObject({
       state: 'proved',
       facts: { proof: { lease: 'gone', database } },
     });
@@ -44,7 +44,7 @@ describe('an earlier database user that is revoked only at the end of the run', 
     { login: 'accepted', session: 'none' },
     { login: 'refused', session: 'open' },
   ])('is not proved after the answer login $login, session $session', (database) => {
-    const { state, facts, left } = describeLateRevocation(unrevokedReceipt(database), REVOKED);
+    const { state, facts, left } = describeRevocationAtEndOfRun(unrevokedReceipt(database), REVOKED);
     expect(state).toBe('failed');
     expect(facts).toMatchObject({ revoked: REVOKED, proof: { lease: 'gone', database } });
     expect(left.join('\n')).toContain('v-read-a');

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { openSessionMonitor } from '../../src/database/verify-revoked.ts';
+import { openDatabaseSessionMonitor } from '../../src/database/verify-revoked.ts';
 import type { DatabaseCredential } from '../../src/database/lease.ts';
 import type { DatabaseConnector } from '../../src/database/drivers/database.ts';
 import { type ErrorCode, QuorateError } from '../../src/core/errors.ts';
@@ -32,6 +32,6 @@ it.each([
   ['database-timeout', 'database-denied', 'unknown', 'refused'],
   ['database-timeout', 'database-unreachable', 'unknown', 'unknown'],
 ] as const)('a session that ends with %s, and a login with %s', async (first, second, session, login) => {
-  const witness = await openSessionMonitor(answering(first, second), target, credential);
+  const witness = await openDatabaseSessionMonitor(answering(first, second), target, credential);
   expect(await witness.ask()).toEqual({ session, login });
 });

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts';
 import * as v from 'valibot';
-import { type KubernetesOptions, buildNodeManifests } from '../../src/deploy/kubernetes.ts';
-import type { NodeDeployment } from '../../src/deploy/node-environment.ts';
+import { type KubernetesOptions, buildMpcNodeKubernetesManifests } from '../../src/deploy/kubernetes.ts';
+import type { MpcNodeDeployment } from '../../src/deploy/node-environment.ts';
 import { at } from '../support/http.ts';
 
 /* The types of kubernetes-types check the manifests against the API's schema when they are compiled. */
 
-const made = (node: string): NodeDeployment => ({
+const made = (node: string): MpcNodeDeployment => ({
   ...{ wallet: 'treasury', node, threshold: 2, addresses: ['https://10.0.0.5:8200'], mount: 'mpc', wait: 300 },
   signingKeys: new Map([['north', 'ed25519:AAAA']]),
   program: ['mpc-node'],
@@ -29,7 +29,7 @@ const options: KubernetesOptions = {
   memory: '1Gi',
 };
 const [north, south] = [made('north'), made('south')];
-const manifests = buildNodeManifests(north, [south], options);
+const manifests = buildMpcNodeKubernetesManifests(north, [south], options);
 const only = (kind: string) => manifests.filter((one) => one.kind === kind);
 
 describe('the manifests of a node', () => {
@@ -38,7 +38,7 @@ describe('the manifests of a node', () => {
     expect(at(namespace, 'metadata', 'labels', 'pod-security.kubernetes.io/enforce')).toBe('restricted');
     const others = manifests.filter((one) => one.kind !== 'Namespace');
     expect(new Set(others.map((one) => one.metadata?.namespace))).toEqual(new Set(['treasury-north']));
-    const elsewhere = buildNodeManifests(south, [north], options);
+    const elsewhere = buildMpcNodeKubernetesManifests(south, [north], options);
     expect(elsewhere[0]?.metadata?.name).toBe('treasury-south');
   });
 
@@ -57,7 +57,11 @@ describe('the manifests of a node', () => {
 
   it('name the other nodes by address where they run in another Kubernetes cluster', () => {
     const [east, elsewhere] = [made('east'), new Map([['south', ['10.2.0.0/28', '10.3.0.7/32']]])];
-    const apart = buildNodeManifests(north, [south, east], { ...options, elsewhere, dns: ['10.9.0.2/32'] });
+    const apart = buildMpcNodeKubernetesManifests(north, [south, east], {
+      ...options,
+      elsewhere,
+      dns: ['10.9.0.2/32'],
+    });
     const own = apart.filter(({ kind }) => kind === 'NetworkPolicy')[1];
     const peers = [
       { ipBlock: { cidr: '10.2.0.0/28' } },
@@ -109,7 +113,7 @@ describe('the manifests of a node', () => {
         'command',
       );
     expect(commandIn(manifests)).toEqual(expect.arrayContaining(['boot', 'treasury', 'mpc-node']));
-    const idle = buildNodeManifests(north, [south], { ...options, maintenance: true });
+    const idle = buildMpcNodeKubernetesManifests(north, [south], { ...options, maintenance: true });
     expect(commandIn(idle)).toEqual(['sleep', 'infinity']);
     // Nobody listens there, and a pod that is ended again and again is no place to work in.
     expect([JSON.stringify(manifests), JSON.stringify(idle)].map((text) => text.includes('Probe'))).toEqual([
@@ -125,7 +129,9 @@ describe('the manifests of a node', () => {
 
 describe('with TLS between the nodes', () => {
   const tlsRoots = new Map([['north', 'MIIA']]);
-  const set = buildNodeManifests({ ...north, tlsRoots }, [south], options).find(({ kind }) => kind === 'StatefulSet');
+  const set = buildMpcNodeKubernetesManifests({ ...north, tlsRoots }, [south], options).find(
+    ({ kind }) => kind === 'StatefulSet',
+  );
   const [node, renewal] = at(set, 'spec', 'template', 'spec', 'containers') as { command: string[]; env: unknown[] }[];
 
   it('writes the certificate before the program starts, and renews it beside it, in memory', () => {

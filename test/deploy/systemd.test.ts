@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeDeployment } from '../../src/deploy/node-environment.ts';
-import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../../src/deploy/systemd.ts';
+import type { MpcNodeDeployment } from '../../src/deploy/node-environment.ts';
+import { renderMpcNodeSystemdUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../../src/deploy/systemd.ts';
 
-const deployment: NodeDeployment = {
+const deployment: MpcNodeDeployment = {
   wallet: 'treasury',
   node: 'north',
   threshold: 2,
@@ -17,7 +17,7 @@ const deployment: NodeDeployment = {
 };
 const login = 'approle,mount=approle,role-id=north,secret-id-file=%d/secret-id';
 const unit = (programNotifies = false): string =>
-  renderNodeUnit(deployment, { quorate: '/usr/bin/quorate', login, programNotifies });
+  renderMpcNodeSystemdUnit(deployment, { quorate: '/usr/bin/quorate', login, programNotifies });
 const lines = (text: string): string[] => text.split('\n');
 
 describe('the unit of a node', () => {
@@ -64,7 +64,7 @@ describe('with TLS between the nodes', () => {
     ['south', 'MIIB'],
   ]);
   const withTls = { ...deployment, tlsRoots };
-  const node = lines(renderNodeUnit(withTls, { quorate: '/usr/bin/quorate', login, programNotifies: false }));
+  const node = lines(renderMpcNodeSystemdUnit(withTls, { quorate: '/usr/bin/quorate', login, programNotifies: false }));
   const renewal = lines(renderTlsRenewalUnit(withTls, '/usr/bin/quorate'));
 
   it('has the certificate written before the program starts, and the timer started', () => {
@@ -75,7 +75,7 @@ describe('with TLS between the nodes', () => {
 
   it('tells the program by a signal, if it wants one', () => {
     const options = { quorate: '/usr/bin/quorate', login, programNotifies: false, reload: 'SIGHUP' } as const;
-    expect(lines(renderNodeUnit(withTls, options))).toContain('ExecReload=/bin/kill -s HUP $MAINPID');
+    expect(lines(renderMpcNodeSystemdUnit(withTls, options))).toContain('ExecReload=/bin/kill -s HUP $MAINPID');
     expect(lines(renderTlsRenewalUnit(withTls, '/usr/bin/quorate', true))).toContain(
       'ExecStartPost=+/usr/bin/systemctl try-reload-or-restart quorate-node.service',
     );

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { type CredentialFileKind, createCredentialFolder } from '../../src/database/output/credential-files.ts';
 import { jobEnvironment } from '../support/job-environment.ts';
 import { type CredentialFields, buildCredentialVariables } from '../../src/database/output/fields.ts';
-import { getDefaultVariableMapping, parseVariableMapping } from '../../src/database/cli/options.ts';
+import { getDefaultEnvVariableMapping, parseEnvVariableMapping } from '../../src/database/cli/options.ts';
 import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import type { Program } from './programs.ts';
@@ -82,8 +82,8 @@ async function variablesFor(
     await folder.write(value as CredentialFileKind, fields);
     return folder.variables(value as CredentialFileKind, fields);
   }
-  const mapping = name === '--preset' ? await parseVariableMapping({ preset: [value] }) : undefined;
-  return buildCredentialVariables(fields, mapping ?? (await getDefaultVariableMapping(fields.target)));
+  const mapping = name === '--preset' ? await parseEnvVariableMapping({ preset: [value] }) : undefined;
+  return buildCredentialVariables(fields, mapping ?? (await getDefaultEnvVariableMapping(fields.target)));
 }
 
 /** For each environment what became of each program. Where loading a driver takes longest, one process has all of them. */

@@ -5,24 +5,24 @@ import { loadConfig } from '../../src/config/config.ts';
 import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts';
 import { buildDatabasePolicies } from '../../src/database/setup/policies.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
-import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns } from '../../src/edge/allowlist.ts';
-import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/topology.ts';
+import { type ProxyPathAllowlist, buildAllowlist, matchesPathPatterns } from '../../src/edge/allowlist.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderNodePolicy } from '../../src/wallet/setup/policies.ts';
 import { setupOf } from '../support/broker.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 
-async function loadEdge(edge: object, cluster: object = {}, wallets: object = {}): Promise<EdgeTopology> {
+async function loadEdge(edge: object, cluster: object = {}, wallets: object = {}): Promise<EdgeProxyTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const peers = [{ name: 'a', address: 'https://10.0.0.1:8200' }];
   const clusters = { prod: { peers, ...cluster }, other: { peers } };
   await writeFile(file, renderYaml({ clusters, wallets, edge: { prod: { clients: {}, ...edge } } }));
   const config = await loadConfig(file);
-  return resolveEdgeTopology(config, 'prod', config.clusters['prod']!);
+  return resolveEdgeProxyTopology(config, 'prod', config.clusters['prod']!);
 }
 
 /** Returns the paths of a policy that the frontend refuses for one of their capabilities. */
-function findBlocked({ anyMethod, getOnly }: EdgePathAllowlist, policy: string): readonly string[] {
+function findBlocked({ anyMethod, getOnly }: ProxyPathAllowlist, policy: string): readonly string[] {
   const rules = [...policy.matchAll(/path "([^"]+)" \{\s*capabilities = \[([^\]]*)\]/g)];
   expect(rules).not.toEqual([]);
   return rules.flatMap(([, path = '', capabilities = '']) =>

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
 import { hideServers, type LiveEdge, putEdgeBefore } from '../support/edge.ts';
 import { at } from '../support/http.ts';
@@ -65,7 +65,7 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
 
   it('is content with an edge that holds, sends little, and leaves nothing behind', async () => {
     await hideServers(edge);
-    for (const { path, data } of buildQuotaWrites(edge.edge)) {
+    for (const { path, data } of buildRateLimitQuotaRequests(edge.edge)) {
       expect((await askLeader('POST', path, data)).status).toBe(204);
     }
     const leader = live().cluster.peers[(await leaderIndex(live().cluster)) ?? 0];
@@ -118,7 +118,7 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
   it('finds health checks that are counted', async () => {
     await askLeader('POST', 'sys/quotas/config', { enable_rate_limit_audit_logging: false });
     expect(await check()).toMatchObject({ status: 5, faults: ['health-checks'] });
-    const [config] = buildQuotaWrites(edge.edge);
+    const [config] = buildRateLimitQuotaRequests(edge.edge);
     await askLeader('POST', config?.path ?? '', config?.data);
   });
 

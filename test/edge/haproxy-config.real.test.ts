@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { rootTokenPlanSchema } from '../../src/ceremony/plan/root-token-plan-schema.ts';
 import { parseYamlDocument } from '../../src/core/documents/yaml.ts';
-import { buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
 import { addressesIn } from '../support/audit.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
@@ -108,7 +108,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     const logins = { name: 'logins', perNode: 1, paths: ['auth/approle'] } as const;
     // The addresses below are outside this network, and get its rate all the same: docs/edge.md says so.
     const networks = [{ network: '198.51.100.0/24', nodes: 3 }];
-    for (const { path, data } of buildQuotaWrites({ ...edge.edge, networks, classes: [logins] })) {
+    for (const { path, data } of buildRateLimitQuotaRequests({ ...edge.edge, networks, classes: [logins] })) {
       const written = await callFrom('127.0.0.5', leader(), 'POST', path, { token, body: data });
       expect([path, written.status]).toEqual([path, 204]);
     }
@@ -155,7 +155,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     expect(await readFile(join(edge.folder, 'made/listener-peer-1.hcl'), 'utf8')).toContain('allow_authorized');
     const quotas = await readFile(join(edge.folder, 'made/quotas.yaml'), 'utf8');
     expect(parseYamlDocument(quotas, rootTokenPlanSchema, { file: 'quotas.yaml' })).toHaveLength(
-      buildQuotaWrites(edge.edge).length,
+      buildRateLimitQuotaRequests(edge.edge).length,
     );
   });
 });

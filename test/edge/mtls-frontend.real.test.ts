@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { REQUESTS_PER_NODE_MINUTE } from '../../src/edge/quotas.ts';
+import { REQUESTS_PER_MINUTE_PER_NODE } from '../../src/edge/quotas.ts';
 import { probeTlsHandshake } from '../../src/edge/connection-probes.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
@@ -169,10 +169,10 @@ describe('the frontend for programs, at layer 7', () => {
     const status = async (path: string): Promise<number> =>
       (await send({ address, from: '127.0.1.2', path, kept: true })).status;
     let admitted = 0;
-    while (admitted < 2 * REQUESTS_PER_NODE_MINUTE && (await status('sys/leader')) === 200) admitted += 1;
+    while (admitted < 2 * REQUESTS_PER_MINUTE_PER_NODE && (await status('sys/leader')) === 200) admitted += 1;
     // HAProxy estimates a sliding window, so a slow run gets a few more.
-    expect(admitted).toBeGreaterThanOrEqual(REQUESTS_PER_NODE_MINUTE);
-    expect(admitted).toBeLessThan(2 * REQUESTS_PER_NODE_MINUTE);
+    expect(admitted).toBeGreaterThanOrEqual(REQUESTS_PER_MINUTE_PER_NODE);
+    expect(admitted).toBeLessThan(2 * REQUESTS_PER_MINUTE_PER_NODE);
     expect(await status('sys/health')).toBe(200);
   });
 

@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { UntestedEdgeBehaviour } from '../../src/edge/check/report.ts';
+import type { UntestedProxyFeature } from '../../src/edge/check/report.ts';
 import type { FindingJson } from '../../src/core/finding.ts';
-import { type EdgeTopology, formatHostPort, type PeerFrontend } from '../../src/edge/topology.ts';
+import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from '../../src/edge/topology.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
-import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
 import { hideServers, type LiveEdge, prepareClientsFrontend, putEdgeBefore } from '../support/edge.ts';
@@ -58,7 +58,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
         'mutate' in rule ? rule.mutate(line, scene).map(([broken, outcome]) => ({ line, broken, outcome })) : [],
       );
 
-  async function renderListeners(frontend: PeerFrontend, described: EdgeTopology): Promise<string> {
+  async function renderListeners(frontend: PeerHaproxyFrontend, described: EdgeProxyTopology): Promise<string> {
     const correct = renderListenerStanza(frontend, described);
     const stanzas = [correct];
     for (const one of LISTENER_RULES.flatMap((rule) => listCases(rule, correct))) {
@@ -96,7 +96,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     if (error !== undefined) return { status: ended.status, outcomes: [{ error }] };
     const { findings, untested } = JSON.parse(ended.stdout) as {
       findings: FindingJson[];
-      untested: UntestedEdgeBehaviour[];
+      untested: UntestedProxyFeature[];
     };
     const faults = findings.filter(({ level }) => level === 'fault').map(({ code }) => ({ fault: code }));
     return { status: ended.status, outcomes: [...faults, ...untested.map(({ code }) => ({ untested: code }))] };
@@ -167,7 +167,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     await hideServers(edge);
     await administer('POST', 'sys/auth/approle', { type: 'approle' });
     await administer('POST', 'sys/mounts/database', { type: 'database' });
-    for (const { path, data } of buildQuotaWrites(edge.edge)) await administer('POST', path, data);
+    for (const { path, data } of buildRateLimitQuotaRequests(edge.edge)) await administer('POST', path, data);
   });
 
   it('passes the generated configuration, and lists only the aspects that it cannot test', async () => {
@@ -251,7 +251,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('reports each missing quota, and each weakened field', async () => {
-    for (const { path, data } of buildQuotaWrites(edge.edge)) {
+    for (const { path, data } of buildRateLimitQuotaRequests(edge.edge)) {
       for (const [field, [value, outcome]] of Object.entries(QUOTA_MUTATIONS)) {
         if (!(field in data)) continue;
         await administer('POST', path, { ...data, [field]: value });

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
-import { buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { appliesTo, HAPROXY_RULES, LISTENER_RULES, parseLines, QUOTA_MUTATIONS } from './mutations.ts';
 
 /** An edge with every feature that adds lines. */
-async function describeFullEdge(): Promise<EdgeTopology> {
+async function describeFullEdge(): Promise<EdgeProxyTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const peers = ['a', 'b'].map((name, index) => ({
     name,
@@ -28,13 +28,13 @@ async function describeFullEdge(): Promise<EdgeTopology> {
   };
   await writeFile(file, renderYaml({ clusters: { prod: { peers } }, edge: { prod: edge } }));
   const config = await loadConfig(file);
-  return resolveEdgeTopology(config, 'prod', config.clusters['prod']!);
+  return resolveEdgeProxyTopology(config, 'prod', config.clusters['prod']!);
 }
 
 describe('the mutations of the generated configuration', () => {
   it.each([
     ['haproxy.cfg', HAPROXY_RULES, renderHaproxyConfig],
-    ['the listeners', LISTENER_RULES, (edge: EdgeTopology) => renderListenerStanza(edge.frontends[0]!, edge)],
+    ['the listeners', LISTENER_RULES, (edge: EdgeProxyTopology) => renderListenerStanza(edge.frontends[0]!, edge)],
   ])('have exactly one rule for each line of %s, and no unused rule', async (_, rules, render) => {
     const lines = parseLines(render(await describeFullEdge()));
     expect(lines.filter((line) => rules.filter((rule) => appliesTo(rule, line)).length !== 1)).toEqual([]);
@@ -50,7 +50,7 @@ describe('the mutations of the generated configuration', () => {
   });
 
   it('cover each field of the quotas', async () => {
-    const fields = buildQuotaWrites(await describeFullEdge()).flatMap(({ data }) => Object.keys(data));
+    const fields = buildRateLimitQuotaRequests(await describeFullEdge()).flatMap(({ data }) => Object.keys(data));
     expect(new Set(fields)).toEqual(new Set(Object.keys(QUOTA_MUTATIONS)));
   });
 });

@@ -5,7 +5,7 @@ import { createServer as createTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology } from '../../src/edge/topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { probeTlsHandshake } from '../../src/edge/connection-probes.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
@@ -51,7 +51,7 @@ describe('quorate edge refresh', () => {
     };
     await writeFile(inFolder('quorate.yaml'), renderYaml(config));
     const read = await loadConfig(inFolder('quorate.yaml'));
-    const text = renderHaproxyConfig(resolveEdgeTopology(read, 'prod', read.clusters['prod']!));
+    const text = renderHaproxyConfig(resolveEdgeProxyTopology(read, 'prod', read.clusters['prod']!));
     haproxy = await startHaproxy(text.replaceAll(' send-proxy-v2', ''));
   });
 

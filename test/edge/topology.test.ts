@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
-import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
 
@@ -17,7 +17,7 @@ const SERVERS = { a: { address: '10.0.0.1' }, b: { address: 'b.example', port: 9
 async function edgeOf(
   given: Readonly<Record<string, unknown>> | undefined,
   peers: readonly object[] = PEERS,
-): Promise<EdgeTopology> {
+): Promise<EdgeProxyTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const auth = { 'method': 'approle', 'role-id': 'x', 'secret-id-file': 'y' };
   const clusters = { prod: { peers, auth, namespace: 'team' } };
@@ -25,7 +25,7 @@ async function edgeOf(
   const config = await loadConfig(file);
   const cluster = config.clusters['prod'];
   if (cluster === undefined) throw new Error('the cluster is gone');
-  return resolveEdgeTopology(config, 'prod', cluster);
+  return resolveEdgeProxyTopology(config, 'prod', cluster);
 }
 
 describe('an edge', () => {
@@ -37,7 +37,11 @@ describe('an edge', () => {
       { peer: 'b', bind: ':8202', host: '10.0.0.2', port: 8210, ownPort: 8200 },
     ]);
     expect(renderListenerStanza(edge.frontends[0]!, edge)).toContain('proxy_protocol_authorized_addrs = "192.0.2.1"');
-    expect(buildQuotaWrites(edge).map(({ data }) => data['path'])).toEqual([undefined, '', 'team/auth/approle']);
+    expect(buildRateLimitQuotaRequests(edge).map(({ data }) => data['path'])).toEqual([
+      undefined,
+      '',
+      'team/auth/approle',
+    ]);
   });
 
   it('has the frontends that the addresses of the peers name, before the servers that it describes', async () => {
@@ -72,7 +76,7 @@ describe('an edge', () => {
       'int(30) if { src 10.0.0.0/8 }',
       'int(520) if { src 10.1.2.0/24 }',
     ]);
-    expect(buildQuotaWrites(edge).at(-1)).toEqual({
+    expect(buildRateLimitQuotaRequests(edge).at(-1)).toEqual({
       path: 'sys/quotas/rate-limit/quorate-credentials-database-creds',
       data: { path: 'database/creds/*', rate: 150, interval: '60s' },
     });
@@ -91,7 +95,7 @@ describe('an edge', () => {
   });
 
   it('always sends all paths that are not to be counted', async () => {
-    const [first] = buildQuotaWrites(await edgeOf({}));
+    const [first] = buildRateLimitQuotaRequests(await edgeOf({}));
     expect(first?.data['rate_limit_exempt_paths']).toEqual(RATE_LIMIT_EXEMPT_PATHS);
     expect(RATE_LIMIT_EXEMPT_PATHS).toEqual(expect.arrayContaining(['sys/health', 'sys/seal-status', 'sys/unseal']));
   });

@@ -1,17 +1,21 @@
 import { describe, expect, it } from 'vitest';
-import { checkSealConfig, listKeyLabelOverrides, checkEnvironmentOverrides } from '../../src/hsm/check-config.ts';
+import {
+  checkSealConfig,
+  listSettingsOverridingKeyLabel,
+  checkEnvironmentOverrides,
+} from '../../src/hsm/check-config.ts';
 import { parseServerConfig } from '../../src/hsm/server-config.ts';
 import {
   type SealStanzaSpec,
   renderSealStanza,
-  type SealStanzaHsmToken,
+  type HsmTokenInSealStanza,
   type ServerVariant,
 } from '../../src/hsm/seal-stanza.ts';
 import { readSealEnvironment, parseSealSettings } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
 import { toFindingJson } from '../../src/core/finding.ts';
 
-const TOKEN: SealStanzaHsmToken = {
+const TOKEN: HsmTokenInSealStanza = {
   ...{ lib: '/usr/lib/x.so', label: 'to"ken', serial: '01', keyLabel: 'seal', keyId: '0a', mechanism: 'aes-gcm' },
   pin: { kind: 'file', path: '/etc/pin' },
 };
@@ -238,7 +242,7 @@ describe('the check of a configuration', () => {
     const [seal] = config(SEAL.replace('lib', 'token2_key_id = "01"\n  token1_key_label = "k1"\n  lib')).seals;
     if (seal === undefined) throw new Error('there is no seal');
     const given = readSealEnvironment({ BAO_HSM_KEY_LABEL: 'old', BAO_HSM_LIB: '/x.so', BAO_HSM_SERIAL: '' });
-    expect(listKeyLabelOverrides(seal, given)).toEqual([
+    expect(listSettingsOverridingKeyLabel(seal, given)).toEqual([
       ...['token2_key_id', 'token1_key_label', "BAO_HSM_KEY_LABEL (in the server's environment)"],
     ]);
     expect(checkEnvironmentOverrides(seal, given).map(({ message }) => message)).toEqual([

@@ -6,9 +6,12 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { findHsmKey, listHsmKeys } from '../../src/hsm/seal-keys.ts';
 import { generateSealKey, generateAndTestSealKey } from '../../src/hsm/keygen.ts';
 import { testSealKey } from '../../src/hsm/key-self-test.ts';
-import { openIsolatedPkcs11Library, type IsolatedPkcs11Library } from '../../src/hsm/pkcs11/isolated-library.ts';
+import {
+  openPkcs11LibraryInChildProcess,
+  type OutOfProcessPkcs11Library,
+} from '../../src/hsm/pkcs11/isolated-library.ts';
 import type { HsmToken } from '../../src/hsm/pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from '../../src/hsm/pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from '../../src/hsm/pkcs11/ipc-messages.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { codeOf } from '../support/errors.ts';
 import { type Manner, otherToken } from '../support/pkcs11-stub.ts';
@@ -17,14 +20,14 @@ import { SOFTHSM_MODULE, type SoftHsm, softHsm, type SoftToken } from '../suppor
 const signal = new AbortController().signal;
 let hsm: SoftHsm;
 let token: SoftToken;
-let plain: IsolatedPkcs11Library;
+let plain: OutOfProcessPkcs11Library;
 let shim: Awaited<ReturnType<typeof otherToken>>;
 
 beforeAll(async () => {
   hsm = await softHsm();
   token = await hsm.addToken('seal');
   shim = await otherToken();
-  plain = await openIsolatedPkcs11Library(SOFTHSM_MODULE, { env: hsm.env, signal });
+  plain = await openPkcs11LibraryInChildProcess(SOFTHSM_MODULE, { env: hsm.env, signal });
   return () => {
     plain.close();
   };
@@ -33,12 +36,12 @@ beforeAll(async () => {
 /** A session that is logged in, on SoftHSM or on SoftHSM with the manner of another token. */
 async function on<T>(
   manner: Manner | undefined,
-  use: (session: IsolatedPkcs11Session, library: IsolatedPkcs11Library, token: HsmToken) => Promise<T>,
+  use: (session: OutOfProcessPkcs11Session, library: OutOfProcessPkcs11Library, token: HsmToken) => Promise<T>,
 ): Promise<T> {
   const library =
     manner === undefined
       ? plain
-      : await openIsolatedPkcs11Library(shim.path, { env: { ...hsm.env, ...shim.env(manner) }, signal });
+      : await openPkcs11LibraryInChildProcess(shim.path, { env: { ...hsm.env, ...shim.env(manner) }, signal });
   try {
     const found = await library.findToken({ label: 'seal' });
     return await library.withSession(found, { write: true }, async (session) => {

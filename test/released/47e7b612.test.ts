@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadAccessSetup } from '../../src/access/setup-file-schema.ts';
+import { loadAccessSetupFile } from '../../src/access/setup-file-schema.ts';
 import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
 import type { RecordVerification } from '../../src/ceremony/record/verify.ts';
 import { loadConfig } from '../../src/config/config.ts';
@@ -15,7 +15,7 @@ import { RELEASED } from '../support/released.ts';
 
 const FOLDER = join(RELEASED, '47e7b612');
 const DESK = join(FOLDER, 'desk');
-const LOADERS = { config: loadConfig, access: loadAccessSetup, database: loadDatabaseSetup };
+const LOADERS = { config: loadConfig, access: loadAccessSetupFile, database: loadDatabaseSetup };
 
 describe('the files of 47e7b612', () => {
   it.each(readdirSync(join(FOLDER, 'manual')).filter((name) => name.endsWith('.yaml')))('%s is read', async (name) => {

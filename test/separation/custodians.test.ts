@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import {
-  type ShareAccessGroup,
+  type ShareAccessQuorum,
   findSmallestColludingSet,
 } from '../../src/separation/custodians/smallest-colluding-set.ts';
-import type { SeparationProof } from '../../src/separation/access-analysis/findings.ts';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import type { ShareSeparationProof } from '../../src/separation/access-analysis/findings.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import type { ConfiguredCustodianIdentity } from '../../src/separation/wallet-topology.ts';
 import { euAndUs, goldOn, random } from './synthetic-cluster.ts';
 
@@ -24,7 +24,13 @@ interface Setup {
 const toHolders = (entries: readonly Entry[]): ConfiguredCustodianIdentity[] =>
   entries.map((entry) => (typeof entry === 'string' ? { name: entry, keys: [] } : entry));
 
-function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], people = [] }: Setup): SeparationProof {
+function proveSetup({
+  backups = [],
+  usSeal = [],
+  euSeal = [],
+  usReaders = [],
+  people = [],
+}: Setup): ShareSeparationProof {
   const [eu, us] = euAndUs();
   for (const name of usReaders) us.person(name, ['reader']);
   const wallet = goldOn([eu, us]);
@@ -36,10 +42,10 @@ function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], pe
     ...{ cluster, namespace: '', threshold: 3 },
     holders: toHolders([...more, ...[1, 2, 3].map((number) => `${cluster} ${number}`)]),
   }));
-  return proveSeparation({ wallets: [{ ...wallet, nodes }], custodians, people }, [eu.export, us.export]);
+  return proveShareSeparation({ wallets: [{ ...wallet, nodes }], custodians, people }, [eu.export, us.export]);
 }
 
-const summarise = ({ breaches, smallestSets }: SeparationProof) => [
+const summarise = ({ breaches, smallestSets }: ShareSeparationProof) => [
   breaches.map(({ code }) => code),
   smallestSets[0]?.size,
 ];
@@ -117,7 +123,7 @@ it('finds a set as small as trying all subsets does', () => {
   const ids = [...'abcdefgh'];
   for (let seed = 0; seed < 200; seed += 1) {
     const next = random(seed);
-    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): ShareAccessGroup => ({
+    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): ShareAccessQuorum => ({
       node,
       kind: 'backup',
       threshold: 1 + Math.floor(next() * 3),

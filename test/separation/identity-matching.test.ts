@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import type { NodeShareLocation } from '../../src/separation/wallet-topology.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from './synthetic-cluster.ts';
 
@@ -15,7 +15,7 @@ function proved(change: (pair: Pair) => void, login?: NodeShareLocation['login']
   change({ eu, us });
   const gold = goldOn([eu, us]);
   const wallets = [{ ...gold, nodes: gold.nodes.map((node) => ({ ...node, ...omitUndefined({ login }) })) }];
-  const { breaches, doubts } = proveSeparation({ wallets, custodians: [] }, [eu.export, us.export]);
+  const { breaches, doubts } = proveShareSeparation({ wallets, custodians: [] }, [eu.export, us.export]);
   return {
     who: breaches.map(({ who }) => who),
     fixes: breaches.map(({ mend }) => mend),

@@ -2,11 +2,11 @@ import { generateKeyPairSync } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { mapConcurrent } from '../../src/core/map-concurrent.ts';
 import { compareCapabilitiesWithServer } from '../../src/separation/compare-capabilities.ts';
-import type { SeparationExport } from '../../src/separation/export-schema.ts';
+import type { ClusterPolicyExport } from '../../src/separation/export-schema.ts';
 import { Acl, listCapabilityNames } from '../../src/separation/policy/acl.ts';
 import { CAPABILITY_BITS } from '../../src/separation/policy/parse.ts';
-import { PolicyEvaluator, renderCredentialRules } from '../../src/separation/access-analysis/policy-evaluator.ts';
-import { listRoleCredentials } from '../../src/separation/access-analysis/role-credentials.ts';
+import { PolicyEvaluator, renderTokenPolicyRules } from '../../src/separation/access-analysis/policy-evaluator.ts';
+import { listTokensIssuedByRole } from '../../src/separation/access-analysis/role-credentials.ts';
 import { parseApiPathPattern } from '../../src/separation/access-analysis/path-patterns.ts';
 import { ClusterAccessModel } from '../../src/separation/access-analysis/cluster-model.ts';
 import { exportClusterAccess } from '../../src/separation/cluster-export/export-cluster-access.ts';
@@ -35,7 +35,11 @@ beforeAll(() => {
 });
 
 /** What a login by each role or user may do at each path, by the export alone: none has logged in when it was made. */
-function foretold(exported: SeparationExport, start: string, paths: readonly string[]): Map<string, readonly string[]> {
+function foretold(
+  exported: ClusterPolicyExport,
+  start: string,
+  paths: readonly string[],
+): Map<string, readonly string[]> {
   const world = new ClusterAccessModel(exported);
   const all = Object.values(CAPABILITY_BITS).reduce((sum, bit) => sum | bit, 0);
   const evaluator = new PolicyEvaluator(world, [
@@ -43,9 +47,9 @@ function foretold(exported: SeparationExport, start: string, paths: readonly str
   ]);
   return new Map(
     world.roles.map((role) => {
-      const [credential] = listRoleCredentials(world, evaluator, role).own;
+      const [credential] = listTokensIssuedByRole(world, evaluator, role).own;
       const rules =
-        credential === undefined ? [] : renderCredentialRules(world, credential).flatMap((one) => one.rules);
+        credential === undefined ? [] : renderTokenPolicyRules(world, credential).flatMap((one) => one.rules);
       const acl = new Acl(rules.filter((rule) => rule !== undefined));
       return [
         `${role.mount}${role.name}`,
@@ -200,7 +204,7 @@ it('is asked of a free server without what only HashiCorp Vault Enterprise knows
 });
 
 /** A namespace with what an export says of policies, users, entities and groups, and with a share. */
-async function furnished({ namespaces: [own] }: SeparationExport, name: string): Promise<PeerSession> {
+async function furnished({ namespaces: [own] }: ClusterPolicyExport, name: string): Promise<PeerSession> {
   await ask('POST', `sys/namespaces/${name}`, {});
   const home = root.inNamespace(name);
   const must = (path: string, body: unknown): Promise<unknown> => ask('POST', path, body, home);

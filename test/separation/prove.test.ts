@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { SEEDS } from './breaches.ts';
 import { type MadeUpWorld, madeUpWorld, random } from './synthetic-cluster.ts';
 import { addNoise } from './harmless-config.ts';
@@ -16,7 +16,7 @@ function shuffled<T>(items: readonly T[], next: () => number): T[] {
 }
 
 const proveWorld = ({ topology, clusters }: MadeUpWorld) =>
-  proveSeparation(
+  proveShareSeparation(
     topology,
     clusters.map((one) => one.export),
   );

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { BREAKING, type Change, HARMLESS_CHANGES } from './generated-changes.ts';
 import { madeUpWorld, random } from './synthetic-cluster.ts';
 import { addNoise } from './harmless-config.ts';
@@ -19,7 +19,7 @@ function changed(
   const [one, other] = next() < 0.5 ? places : places.reverse();
   const change = changes[seed % changes.length]!;
   change.make([one!, other!], 'mallory', next);
-  const { breaches, doubts } = proveSeparation(
+  const { breaches, doubts } = proveShareSeparation(
     world.topology,
     world.clusters.map((cluster) => cluster.export),
   );

@@ -2,7 +2,7 @@ import { generateKeyPairSync, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerSession } from '../../src/vault/cluster/peer.ts';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { exportClusterAccess } from '../../src/separation/cluster-export/export-cluster-access.ts';
 import { sharedCluster } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
@@ -123,7 +123,7 @@ describe.each(FLAVOUR === 'openbao' ? ['', 'team'] : [''])('a deny in the namesp
     const exported = await exportClusterAccess(root, { cluster: 'c', scope: '', progress: () => undefined });
     const node = { name: 'n', cluster: 'c', namespace: namespace === '' ? '' : `${namespace}/`, mount: 'mpc' };
     const wallets = [{ name: 'gold', threshold: 2, acceptSharedRoot: false, nodes: [node] }];
-    return proveSeparation({ wallets, custodians: [] }, [exported]).rows.some(
+    return proveShareSeparation({ wallets, custodians: [] }, [exported]).rows.some(
       ({ who, reach }) => who.includes(user) && reach.some(({ powers }) => powers.includes('read')),
     );
   }

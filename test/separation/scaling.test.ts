@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { euAndUs, goldOn, rule, SHARE } from './synthetic-cluster.ts';
 
 /** How often policies are asked, where so many people, jobs and roles have something to do with shares. */
@@ -18,7 +18,7 @@ function questions(count: number): number {
   let asked = 0;
   const options = { onProbe: () => void (asked += 1) };
   const exports = clusters.map((one) => one.export);
-  expect(proveSeparation(topology, exports, options).breaches).toEqual([]);
+  expect(proveShareSeparation(topology, exports, options).breaches).toEqual([]);
   return asked;
 }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { formatSeparationProof } from '../../src/separation/commands/text-report.ts';
-import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import type { WalletTopology, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
 import { NO_PAINT } from '../support/paint.ts';
 import { euAndUs, goldOn } from './synthetic-cluster.ts';
@@ -11,7 +11,7 @@ for (const cluster of [eu, us]) cluster.person('alice', ['reader']);
 
 const proved = (...wallets: readonly WalletShareLayout[]) => {
   const topology: WalletTopology = { wallets, custodians: [] };
-  const proof = proveSeparation(topology, [eu.export, us.export]);
+  const proof = proveShareSeparation(topology, [eu.export, us.export]);
   return { ...proof, text: formatSeparationProof(proof, topology, NO_PAINT).join('\n') };
 };
 

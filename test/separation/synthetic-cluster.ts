@@ -3,7 +3,7 @@ import type {
   ExportedEntity,
   ExportedNamespace,
   ExportedRole,
-  SeparationExport,
+  ClusterPolicyExport,
 } from '../../src/separation/export-schema.ts';
 import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
 import { Chance } from '../watch/baseline/random.ts';
@@ -33,7 +33,7 @@ type Mutable<T> = T extends readonly (infer E)[] ? E[] : T extends object ? { -r
 
 /** A cluster that is put together step by step, as an export tells it. */
 export class MadeUpCluster {
-  readonly export: Mutable<SeparationExport>;
+  readonly export: Mutable<ClusterPolicyExport>;
   readonly #namespaces = new Map<string, ExportedNamespace>();
   #count = 0;
 

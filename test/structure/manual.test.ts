@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/main/command-table.ts';
-import { loadAccessSetup } from '../../src/access/setup-file-schema.ts';
+import { loadAccessSetupFile } from '../../src/access/setup-file-schema.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
@@ -154,7 +154,7 @@ describe('the manual', () => {
           await loadDatabaseSetup(file);
           counts.setup += 1;
         } else if (/^roles:/m.test(text)) {
-          await loadAccessSetup(file);
+          await loadAccessSetupFile(file);
           counts.access += 1;
         }
       }

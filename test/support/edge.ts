@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { loadConfig } from '../../src/config/config.ts';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeTopology, type EdgeTopology, type PeerFrontend } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology, type PeerHaproxyFrontend } from '../../src/edge/topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
@@ -17,7 +17,7 @@ const PROXY = '127.0.0.9';
 export interface LiveEdge {
   /** Where `quorate.yaml` is, which knows the peers by their frontends. */
   readonly folder: string;
-  readonly edge: EdgeTopology;
+  readonly edge: EdgeProxyTopology;
   /** What its proxy runs with. */
   readonly config: string;
   readonly haproxy: TestHaproxy;
@@ -29,7 +29,7 @@ export interface LiveEdge {
 interface EdgeOptions {
   /** The `wallets` of `quorate.yaml`. The cluster's name is `prod`. */
   readonly wallets?: object;
-  readonly renderListeners?: (frontend: PeerFrontend, edge: EdgeTopology) => string | Promise<string>;
+  readonly renderListeners?: (frontend: PeerHaproxyFrontend, edge: EdgeProxyTopology) => string | Promise<string>;
 }
 
 /**
@@ -77,7 +77,7 @@ export async function putEdgeBefore(
   const read = await loadConfig(join(folder, 'quorate.yaml'));
   const cluster = read.clusters['prod'];
   if (cluster === undefined) throw new Error('the cluster is gone');
-  const edge = resolveEdgeTopology(read, 'prod', cluster);
+  const edge = resolveEdgeProxyTopology(read, 'prod', cluster);
   // A peer that becomes a voter while all restart can cost them their leader for a long time.
   if (peers.length > 1) await waitForVoters(live);
   for (const [index, frontend] of edge.frontends.entries()) {

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../../src/edge/blocklist.ts';
+import { renderBlocklistMap, BLOCKLIST_TEST_ENTRY_NAME, BLOCKLIST_TEST_ADDRESS } from '../../src/edge/blocklist.ts';
 import { atThisEnd } from './at-end.ts';
 import { endServer, runnerFor, startServer } from './database-server.ts';
 import { waitUntil } from './wait.ts';
@@ -41,7 +41,7 @@ export async function startHaproxy(config: string): Promise<TestHaproxy> {
   await writeFile(file, `${placed}\n`);
   await writeFile(
     join(folder, 'refused.map'),
-    renderBlocklistMap(new Map([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]])),
+    renderBlocklistMap(new Map([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]])),
   );
   execFileSync(PROGRAM, ['-c', '-q', '-f', file], { stdio: ['ignore', 'ignore', 'inherit'] });
   const own = { folder, runner: runnerFor('root'), caFile: '', certificateFile: '', keyFile: '' };

@@ -1,4 +1,4 @@
-import { buildEnvironment } from '../../src/credentials/environment.ts';
+import { buildChildProcessEnvironment } from '../../src/credentials/environment.ts';
 import { listConflictingDatabaseVariables } from '../../src/database/output/environment.ts';
 
 /** Returns the environment of a program that gets these variables of a database credential. */
@@ -6,6 +6,6 @@ export const jobEnvironment = (
   callers: Readonly<Record<string, string>>,
   variables: ReadonlyMap<string, string>,
 ): Record<string, string> =>
-  buildEnvironment(callers, [
+  buildChildProcessEnvironment(callers, [
     { name: 'database/test', variables, overriddenBy: listConflictingDatabaseVariables(variables) },
   ]);

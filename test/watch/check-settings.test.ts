@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { CustomAlertRule, WatchException } from '../../src/config/watch.ts';
-import { findUnmatchableExceptions, findUnmatchableRules } from '../../src/watch/check-settings.ts';
+import type { CustomAlertRule, AlertSuppressionRule } from '../../src/config/watch.ts';
+import { findAlertExceptionsThatNeverMatch, findAlertRulesThatNeverMatch } from '../../src/watch/check-settings.ts';
 
 const rule = (more: Partial<CustomAlertRule>): CustomAlertRule => ({
   name: 'payroll',
@@ -25,7 +25,9 @@ describe('a rule of quorate.yaml', () => {
     { paths: ['kv/data/*'], operations: ['list'] },
     { paths: ['kv/metadata/payroll'], operations: ['list'] },
   ])('is reported with %j', (settings) => {
-    expect(findUnmatchableRules([rule(settings)])).toEqual([expect.stringContaining('payroll can never match')]);
+    expect(findAlertRulesThatNeverMatch([rule(settings)])).toEqual([
+      expect.stringContaining('payroll can never match'),
+    ]);
   });
 
   it('is accepted with paths that logs have', () => {
@@ -33,18 +35,18 @@ describe('a rule of quorate.yaml', () => {
       rule({ paths: ['/kv/data/+/a', 'sys/*'] }),
       rule({ paths: ['kv/metadata/a/'], operations: ['list'] }),
     ];
-    expect(findUnmatchableRules(rules)).toEqual([]);
+    expect(findAlertRulesThatNeverMatch(rules)).toEqual([]);
   });
 });
 
 describe('an exception', () => {
-  const check = (more: Partial<WatchException>): string[] =>
-    findUnmatchableExceptions({
+  const check = (more: Partial<AlertSuppressionRule>): string[] =>
+    findAlertExceptionsThatNeverMatch({
       rules: [rule({})],
       exceptions: [{ rules: ['configuration', 'payroll'], reason: 'backup', until: '2027-01-01', ...more }],
     });
 
-  it.each<[Partial<WatchException>, string]>([
+  it.each<[Partial<AlertSuppressionRule>, string]>([
     [{ rules: ['configurations'] }, 'unknown rule configurations'],
     [{ rules: ['sealed'], path: ['sys/seal'] }, 'can never match an alert of the rule sealed'],
     [{ path: ['v1/sys/mounts/*'] }, 'can never match v1/'],

@@ -6,7 +6,7 @@ import { SpikeRule } from '../../src/watch/baseline/spikes.ts';
 import { AuditLogCanary } from '../../src/watch/audit-log-canary.ts';
 import { createAlertExceptionMatcher } from '../../src/watch/alert-exceptions.ts';
 import { ExpiringApiKeyRule } from '../../src/watch/expiring-api-keys.ts';
-import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/missing-log-alerts.ts';
+import { createLostLogLinesFinding, createMissingLogFinding } from '../../src/watch/missing-log-alerts.ts';
 import type { WatchRule } from '../../src/watch/rule.ts';
 import { createNewNetworkRule } from '../../src/watch/rules/login-from-new-network.ts';
 import { createSealStatusMonitor } from '../../src/watch/seal-status-monitor.ts';
@@ -64,7 +64,7 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
     'audit-gap',
     'lines of audit.log are gone that were not read yet',
     (watcher) => {
-      watcher.report(createLostLinesFinding('audit.log', NOW));
+      watcher.report(createLostLogLinesFinding('audit.log', NOW));
     },
   ],
   [

@@ -10,10 +10,10 @@ import { checkPkiRole } from '../doctor/certificate.ts';
 import { checkTransitKey } from '../doctor/encryption-key.ts';
 import { parseTestLoginOptions } from '../doctor/test-login-option.ts';
 import { checkAuthRole } from '../doctor/auth-role.ts';
-import type { AccessDoctorRequest, RoleUnderTest } from '../doctor/run-role-check.ts';
+import type { AuthRoleDiagnosticsRequest, RoleUnderTest } from '../doctor/run-role-check.ts';
 import { checkSshRole } from '../doctor/ssh.ts';
 import { transitKeyPath } from '../engines/encryption-key.ts';
-import { type AccessSetup, loadAccessSetup } from '../setup-file-schema.ts';
+import { type AccessSetupFile, loadAccessSetupFile } from '../setup-file-schema.ts';
 
 interface RoleFindings {
   readonly role: string;
@@ -45,7 +45,7 @@ export const command = defineCommand({
     { command: 'quorate access doctor build.yaml ci web', text: 'checks only the roles ci and web' },
   ],
   async run(context, values, [file = '', ...wanted]) {
-    const loaded = await loadAccessSetup(resolve(context.cwd, file));
+    const loaded = await loadAccessSetupFile(resolve(context.cwd, file));
     const { signal, output } = context;
     checkNames(loaded.setup, wanted);
     const given = parseTestLoginOptions(values.try ?? [], loaded.setup, context);
@@ -72,7 +72,7 @@ export const command = defineCommand({
   },
 });
 
-function listRolesUnderTest(request: AccessDoctorRequest): readonly RoleUnderTest[] {
+function listRolesUnderTest(request: AuthRoleDiagnosticsRequest): readonly RoleUnderTest[] {
   const { roles, certificates, ssh, 'encryption-keys': keys } = request.loaded.setup;
   return [
     ...roles.map((role) => ({
@@ -104,7 +104,7 @@ function listRolesUnderTest(request: AccessDoctorRequest): readonly RoleUnderTes
 
 /** @throws QuorateError `usage`. */
 function checkNames(
-  { roles, certificates, ssh, 'encryption-keys': keys }: AccessSetup,
+  { roles, certificates, ssh, 'encryption-keys': keys }: AccessSetupFile,
   wanted: readonly string[],
 ): void {
   const names = [roles, keys, ...[...certificates, ...ssh].map((engine) => engine.roles)].flatMap((some) =>

@@ -4,18 +4,18 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { renderChange } from '../../cli/confirm-setup-changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/run-setup.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { diffResources } from '../../vault/setup/diff.ts';
-import { recordPlannedSetupChanges } from '../../cli/record-setup-changes.ts';
+import { recordPlannedVaultChanges } from '../../cli/record-setup-changes.ts';
 import { planCertAuthRoles } from '../cert-auth-roles.ts';
 import { planSecretsEngineChanges } from '../engines/plan-engine-changes.ts';
 import { buildMountSettings } from '../engines/unmanaged-and-obsolete-engines.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
-import { findObsoleteAccessResources, assertNoUnmanagedRoleChanges } from '../unmanaged-and-obsolete-roles.ts';
-import { type SupportedVaultFeatures, buildAccessResources } from '../auth-role-resources.ts';
-import { type AccessSetup, loadAccessSetup } from '../setup-file-schema.ts';
+import { findObsoleteAuthRolesAndPolicies, assertNoUnmanagedRoleChanges } from '../unmanaged-and-obsolete-roles.ts';
+import { type SupportedVaultFeatures, buildAuthRoleAndPolicyResources } from '../auth-role-resources.ts';
+import { type AccessSetupFile, loadAccessSetupFile } from '../setup-file-schema.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
 import { QuorateError } from '../../core/errors.ts';
@@ -41,13 +41,16 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file = '']) {
-    const loaded = await loadAccessSetup(resolve(context.cwd, file));
+    const loaded = await loadAccessSetupFile(resolve(context.cwd, file));
     const { setup } = loaded;
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const { signal } = context;
     const server = await session.peer.sealStatus({ signal });
     const { flavour } = server;
-    const resources = buildAccessResources(loaded, await detectServerFeatures(context, session, setup, server));
+    const resources = buildAuthRoleAndPolicyResources(
+      loaded,
+      await detectServerFeatures(context, session, setup, server),
+    );
     const engines = await planSecretsEngineChanges(session, loaded, {
       flavour,
       tell: (mount, publicKey) => {
@@ -74,15 +77,15 @@ export const command = defineCommand({
       session,
       changes,
       leftovers: await findStaleResourcesIfPermitted(context, 'roles', () =>
-        findObsoleteAccessResources(session, setup, signal),
+        findObsoleteAuthRolesAndPolicies(session, setup, signal),
       ),
-      announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate access setup', paths),
+      announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate access setup', paths),
       also: (resource) => {
         const data = buildMountSettings(setup, resource);
         return data === undefined ? undefined : { data, again: false };
       },
     };
-    return await runSetup(context, {
+    return await applyVaultSetupFile(context, {
       targets: [target],
       waiting: [...engines.waiting, ...certificates.waiting],
       check: values.check === true,
@@ -98,7 +101,7 @@ const ROLE_QUOTAS_SINCE = '1.21';
 async function detectServerFeatures(
   context: CommandContext,
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   server: SealStatus,
 ): Promise<SupportedVaultFeatures> {
   const { signal, output } = context;

@@ -6,34 +6,37 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { readRoleCaCertificate } from '../cert-auth-roles.ts';
-import { createClientCertificateManager } from '../client-certificates.ts';
-import type { IssuedAccessKey } from '../secret-ids.ts';
-import { createSecretIdManager } from '../load-access-key-manager.ts';
-import type { AccessKeyManager } from '../access-key-manager.ts';
+import { createCertificateApiKeyClient } from '../client-certificates.ts';
+import type { IssuedApiKey } from '../secret-ids.ts';
+import { createSecretIdApiKeyClient } from '../load-access-key-manager.ts';
+import type { RoleApiKeyClient } from '../access-key-manager.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
-import { testRoleLogin, createAccessKeyLoginMethod } from './login.ts';
+import { testRoleLogin, createApiKeyTestLogin } from './login.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
 import {
   buildCertAuthResources,
-  listPkiBackedCertAuthRoles,
+  listCertAuthRolesWithPkiIssuer,
   rolePolicyName,
-  buildAccessResources,
+  buildAuthRoleAndPolicyResources,
 } from '../auth-role-resources.ts';
-import type { AccessRole } from '../setup-file-schema.ts';
+import type { AuthRoleDefinition } from '../setup-file-schema.ts';
 import {
-  runAccessCheck,
+  runCheckReportingErrorsAsFindings,
   compareWithSetupFile,
-  type AccessDoctorRequest,
+  type AuthRoleDiagnosticsRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
 } from './run-role-check.ts';
 import { compareCapabilities } from './capabilities.ts';
-import { TestTokenTracker } from './test-token-cleanup.ts';
+import { TestTokenRevoker } from './test-token-cleanup.ts';
 
 /** Who has the keys that a doctor makes. */
 const HOLDER = 'quorate access doctor';
 
 /** A role for jobs: a key is issued, a login is tried, its rights are compared, and all is ended and looked up again. */
-export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRole): Promise<readonly Finding[]> {
+export async function checkAuthRole(
+  request: AuthRoleDiagnosticsRequest,
+  role: AuthRoleDefinition,
+): Promise<readonly Finding[]> {
   const { session, loaded, flavour, signal } = request;
   const isOver = (): boolean => signal.aborted;
   const paths = new Set([
@@ -41,9 +44,9 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
     endpointPath('readAclPolicy', { name: rolePolicyName(loaded.setup, role.name) }),
   ]);
   const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
-  const own = buildAccessResources(loaded, abilities).filter(({ path }) => paths.has(path));
-  const setup = await runAccessCheck('setup', async () => {
-    const certificates = listPkiBackedCertAuthRoles(loaded.setup).filter(({ name }) => name === role.name);
+  const own = buildAuthRoleAndPolicyResources(loaded, abilities).filter(({ path }) => paths.has(path));
+  const setup = await runCheckReportingErrorsAsFindings('setup', async () => {
+    const certificates = listCertAuthRolesWithPkiIssuer(loaded.setup).filter(({ name }) => name === role.name);
     for (const one of certificates) {
       const authority = (await readRoleCaCertificate(session, one, signal)) ?? '';
       own.push(...buildCertAuthResources(loaded.setup, one, authority, flavour));
@@ -53,12 +56,12 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
   if (isOver()) return setup;
   const findings = [...setup];
 
-  let keys: AccessKeyManager | undefined;
-  let key: IssuedAccessKey | undefined;
+  let keys: RoleApiKeyClient | undefined;
+  let key: IssuedApiKey | undefined;
   let way = request.given.get(role.name);
   if (way === undefined && (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))) {
     findings.push(
-      ...(await runAccessCheck('issue', async () => {
+      ...(await runCheckReportingErrorsAsFindings('issue', async () => {
         keys = await openRole(session, role);
         const { keyTtl } = keys.role;
         const wanted = {
@@ -67,7 +70,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
           networks: [],
         };
         key = await keys.issue(() => Promise.resolve(wanted), {});
-        way = createAccessKeyLoginMethod(keys, key.secret);
+        way = createApiKeyTestLogin(keys, key.secret);
         return [okFinding('issue', `the server issued key ${key.accessor}`)];
       })),
     );
@@ -76,13 +79,13 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
     const what = role.method === 'cert' ? 'a client certificate' : 'a JWT from your CI system';
     findings.push(warningFinding('login', `not tested: logging in requires ${what}`, 'Provide one with --try.'));
   }
-  const tokens = new TestTokenTracker(session, key?.id ?? randomBytes(8).toString('hex'));
+  const tokens = new TestTokenRevoker(session, key?.id ?? randomBytes(8).toString('hex'));
   try {
     let accessor: string | undefined;
     if (way !== undefined && !isOver()) {
       const own = way;
       findings.push(
-        ...(await runAccessCheck('login', async () => {
+        ...(await runCheckReportingErrorsAsFindings('login', async () => {
           // What servers say of a wrong network they say of a missing method, too.
           if (keys === undefined && (await session.read(getAuthRolePath(role))) === null) {
             throw new QuorateError('lease-unknown', `${getAuthRolePath(role)} does not exist on the server`);
@@ -95,7 +98,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
     }
     if (!isOver()) {
       findings.push(
-        ...(await runAccessCheck('rights', async () => {
+        ...(await runCheckReportingErrorsAsFindings('rights', async () => {
           accessor ??= await createTestToken(request, role, tokens);
           const missed = await findInvalidKvPolicyPaths(session, loaded.setup, [role], signal);
           return [
@@ -117,15 +120,20 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
   }
   if (keys !== undefined && !isOver()) {
     const own = keys;
-    findings.push(...(await runAccessCheck('leftovers', () => findLeftovers(own))));
+    findings.push(...(await runCheckReportingErrorsAsFindings('leftovers', () => findLeftovers(own))));
   }
   return findings;
 }
 
-async function openRole(session: ClusterSession, { method, mount, name }: AccessRole): Promise<AccessKeyManager> {
+async function openRole(
+  session: ClusterSession,
+  { method, mount, name }: AuthRoleDefinition,
+): Promise<RoleApiKeyClient> {
   const at = { mount, role: name };
   const keys =
-    method === 'approle' ? await createSecretIdManager(session, at) : await createClientCertificateManager(session, at);
+    method === 'approle'
+      ? await createSecretIdApiKeyClient(session, at)
+      : await createCertificateApiKeyClient(session, at);
   if (keys !== undefined) return keys;
   throw new QuorateError('lease-unknown', `quorate cannot issue API keys for role ${name}`, {
     hint: 'Run quorate access setup to create the role from the setup file.',
@@ -134,9 +142,9 @@ async function openRole(session: ClusterSession, { method, mount, name }: Access
 
 /** A token with the policies of the role, for one that nobody here can log in by. @returns its accessor. */
 async function createTestToken(
-  { session, loaded }: AccessDoctorRequest,
-  { name }: AccessRole,
-  tokens: TestTokenTracker,
+  { session, loaded }: AuthRoleDiagnosticsRequest,
+  { name }: AuthRoleDefinition,
+  tokens: TestTokenRevoker,
 ): Promise<string> {
   const [method, path] = apiCall('tokenCreate');
   const body = {
@@ -164,15 +172,15 @@ async function createTestToken(
 
 /** The key goes first: a login that is still under way then fails. */
 async function revokeTestCredentials(
-  keys: AccessKeyManager | undefined,
-  key: IssuedAccessKey | undefined,
-  tokens: TestTokenTracker,
+  keys: RoleApiKeyClient | undefined,
+  key: IssuedApiKey | undefined,
+  tokens: TestTokenRevoker,
 ): Promise<readonly Finding[]> {
-  const ofKey = await runAccessCheck('end', async () => {
+  const ofKey = await runCheckReportingErrorsAsFindings('end', async () => {
     if (key !== undefined) await keys?.end(key.accessor);
     return [];
   });
-  const ofTokens = await runAccessCheck('end', async () => {
+  const ofTokens = await runCheckReportingErrorsAsFindings('end', async () => {
     await tokens.end();
     return [];
   });
@@ -181,7 +189,7 @@ async function revokeTestCredentials(
 }
 
 /** Keys of a doctor that was killed, and those that never end. */
-async function findLeftovers(role: AccessKeyManager): Promise<readonly Finding[]> {
+async function findLeftovers(role: RoleApiKeyClient): Promise<readonly Finding[]> {
   const { at } = role;
   const keys = await role.list();
   const findings = keys.flatMap(({ accessor, holder, expires }) => {

@@ -4,9 +4,9 @@ import { apiCall } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { AccessRole } from '../setup-file-schema.ts';
+import type { AuthRoleDefinition } from '../setup-file-schema.ts';
 
-type Rules = AccessRole['allow'];
+type Rules = AuthRoleDefinition['allow'];
 
 /** Stands for whatever a wildcard does. */
 const WILDCARD_SAMPLE = 'quorate-doctor';

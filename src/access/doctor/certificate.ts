@@ -10,9 +10,9 @@ import { buildPkiResources } from '../engines/mount-and-role-resources.ts';
 import type { PkiEngineConfig } from '../engines/schema.ts';
 import { readSignedCertificates } from '../engines/pki-ca.ts';
 import {
-  runAccessCheck,
+  runCheckReportingErrorsAsFindings,
   compareWithSetupFile,
-  type AccessDoctorRequest,
+  type AuthRoleDiagnosticsRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
 } from './run-role-check.ts';
 
@@ -23,14 +23,14 @@ const CA_EXPIRY_WARNING_SECONDS = 30 * 86_400;
 
 /** A role for TLS certificates: one is issued as `quorate exec` does it, checked, and revoked. */
 export async function checkPkiRole(
-  request: AccessDoctorRequest,
+  request: AuthRoleDiagnosticsRequest,
   engine: PkiEngineConfig,
   role: CertificateRole,
 ): Promise<readonly Finding[]> {
   const { session, flavour, signal } = request;
   const { mount } = engine;
   const own = buildPkiResources({ ...engine, roles: [role] }, flavour);
-  const findings = await runAccessCheck('setup', () => compareWithSetupFile(request, own));
+  const findings = await runCheckReportingErrorsAsFindings('setup', () => compareWithSetupFile(request, own));
   if (signal.aborted) return findings;
 
   const [domain = ''] = role.domains;
@@ -51,13 +51,13 @@ export async function checkPkiRole(
           ...(await checkCaCertificate(request, engine, role, authority)),
         ];
       };
-      found.push(...(await runAccessCheck('certificate', look)));
+      found.push(...(await runCheckReportingErrorsAsFindings('certificate', look)));
     } finally {
       found.push(checkRevocation(await revokeCertificate(session, spec, issued, REVOKE_TIMEOUT_MS)));
     }
     return found;
   };
-  return [...findings, ...(await runAccessCheck('issue', examine))];
+  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', examine))];
 }
 
 const parseFirstCertificate = (text: string): X509Certificate => {
@@ -83,7 +83,7 @@ function checkLeafCertificate(leaf: X509Certificate, authority: X509Certificate,
 }
 
 async function checkCaCertificate(
-  { loaded }: AccessDoctorRequest,
+  { loaded }: AuthRoleDiagnosticsRequest,
   { mount, authority: wanted }: PkiEngineConfig,
   { ttl }: CertificateRole,
   live: X509Certificate,

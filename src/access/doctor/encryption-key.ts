@@ -13,11 +13,11 @@ import { type ResponseFields, getResponseData } from '../../vault/responses/pars
 import { planTransitKey } from '../engines/encryption-key.ts';
 import { isSigningKey } from '../engines/transit-token-role.ts';
 import type { TransitKeyConfig } from '../engines/schema.ts';
-import { buildAccessResources } from '../auth-role-resources.ts';
+import { buildAuthRoleAndPolicyResources } from '../auth-role-resources.ts';
 import {
-  runAccessCheck,
+  runCheckReportingErrorsAsFindings,
   compareWithSetupFile,
-  type AccessDoctorRequest,
+  type AuthRoleDiagnosticsRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
 } from './run-role-check.ts';
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
@@ -27,15 +27,15 @@ import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
  * it signs verified. Nothing is kept of that.
  */
 export async function checkTransitKey(
-  request: AccessDoctorRequest,
+  request: AuthRoleDiagnosticsRequest,
   key: TransitKeyConfig,
 ): Promise<readonly Finding[]> {
   const { session, loaded, signal } = request;
   const missing: ResourceChange[] = [];
-  const setup = await runAccessCheck('setup', async () => {
+  const setup = await runCheckReportingErrorsAsFindings('setup', async () => {
     const change = await planTransitKey(session, key, signal);
     const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: true };
-    const own = buildAccessResources(loaded, abilities).filter(({ path }) =>
+    const own = buildAuthRoleAndPolicyResources(loaded, abilities).filter(({ path }) =>
       path.endsWith(`/${transitTokenRoleName(key.mount, key.name)}`),
     );
     const changes = [change, ...(await diffResources(session, own, signal))];
@@ -46,7 +46,7 @@ export async function checkTransitKey(
   if (signal.aborted || missing.length > 0) return setup;
   const found: Finding[] = [...setup];
   const token = await logIn(request, key, found);
-  found.push(...(await runAccessCheck('use', () => tryKey(token?.session ?? session, key))));
+  found.push(...(await runCheckReportingErrorsAsFindings('use', () => tryKey(token?.session ?? session, key))));
   if (token === undefined) return found;
   const { state, left } = await revokeTransitToken(key.name, token, REVOKE_TIMEOUT_MS);
   return [
@@ -61,7 +61,7 @@ const REVOKE_TIMEOUT_MS = 10_000;
 
 /** As `quorate exec --transit` does it. Undefined where this machine or login may not. */
 async function logIn(
-  { session }: AccessDoctorRequest,
+  { session }: AuthRoleDiagnosticsRequest,
   { mount, name }: TransitKeyConfig,
   found: Finding[],
 ): Promise<TransitToken | undefined> {
@@ -76,7 +76,7 @@ async function logIn(
       return [warningFinding('login', `not tested from this machine: ${error.message}`, error.hint)];
     }
   };
-  found.push(...(await runAccessCheck('login', make)));
+  found.push(...(await runCheckReportingErrorsAsFindings('login', make)));
   return token;
 }
 

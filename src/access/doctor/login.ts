@@ -8,8 +8,8 @@ import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-reque
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
-import type { AccessKeyManager } from '../access-key-manager.ts';
-import type { TestTokenTracker } from './test-token-cleanup.ts';
+import type { RoleApiKeyClient } from '../access-key-manager.ts';
+import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {
   /** Undefined where there is no login. */
@@ -32,7 +32,7 @@ export interface TestLoginMethod {
 /** Logs in from this machine. @throws QuorateError as the attempt. */
 export async function testRoleLogin(
   peer: Peer,
-  tokens: TestTokenTracker,
+  tokens: TestTokenRevoker,
   { what, networks, attempt }: TestLoginMethod,
 ): Promise<LoginTestResult> {
   try {
@@ -62,8 +62,8 @@ const TLS_TERMINATED_HINT =
   "Jobs cannot log in at this address either, because a proxy terminates TLS. To test the role, pass the server's own address with --address.";
 
 /** With a key that quorate issued. @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`. */
-export const createAccessKeyLoginMethod = (
-  { at, role: { networks, roleId } }: AccessKeyManager,
+export const createApiKeyTestLogin = (
+  { at, role: { networks, roleId } }: RoleApiKeyClient,
   secret: Secret,
 ): TestLoginMethod => ({
   ...{ what: 'the key', networks },
@@ -93,7 +93,7 @@ const withSecretId =
     }
   };
 
-/** With the certificate that `shown` has a connection show. @throws QuorateError as `createAccessKeyLoginMethod`. */
+/** With the certificate that `shown` has a connection show. @throws QuorateError as `createApiKeyTestLogin`. */
 export const createCertLoginAttempt =
   ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): Attempt =>
   async (peer, options) => {

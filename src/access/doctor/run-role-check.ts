@@ -1,16 +1,16 @@
 import { rethrowUnlessQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, type CheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, type DiagnosticCheckId } from '../../core/finding.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 import type { VaultResource } from '../../vault/setup/resource.ts';
-import type { LoadedAccessSetup } from '../setup-file-schema.ts';
+import type { LoadedAccessSetupFile } from '../setup-file-schema.ts';
 import type { TestLoginMethod } from './login.ts';
 
-export interface AccessDoctorRequest {
+export interface AuthRoleDiagnosticsRequest {
   readonly session: ClusterSession;
-  readonly loaded: LoadedAccessSetup;
+  readonly loaded: LoadedAccessSetupFile;
   readonly flavour: ServerProduct;
   readonly run: SubprocessRunner;
   /** By role, the logins that the user has for them. */
@@ -31,8 +31,8 @@ export interface RoleUnderTest {
 export const TEST_CREDENTIAL_TTL_SECONDS = 300;
 
 /** What `look` finds. What kept it from that is a fault, so that the rest is looked at too. Throws only bugs. */
-export async function runAccessCheck(
-  about: CheckId,
+export async function runCheckReportingErrorsAsFindings(
+  about: DiagnosticCheckId,
   look: () => Promise<readonly Finding[]>,
 ): Promise<readonly Finding[]> {
   try {
@@ -48,7 +48,7 @@ export async function runAccessCheck(
  * @param found changes that were found already. @throws as `diffResources`.
  */
 export async function compareWithSetupFile(
-  { session, signal }: AccessDoctorRequest,
+  { session, signal }: AuthRoleDiagnosticsRequest,
   resources: readonly VaultResource[],
   found: readonly ResourceChange[] = [],
 ): Promise<readonly Finding[]> {

@@ -5,9 +5,9 @@ import { buildSshRoleResources } from '../engines/mount-and-role-resources.ts';
 import type { SshEngineConfig } from '../engines/schema.ts';
 import { readSshCaPublicKey } from '../engines/ssh-ca.ts';
 import {
-  runAccessCheck,
+  runCheckReportingErrorsAsFindings,
   compareWithSetupFile,
-  type AccessDoctorRequest,
+  type AuthRoleDiagnosticsRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
 } from './run-role-check.ts';
 
@@ -15,13 +15,13 @@ type SshRole = SshEngineConfig['roles'][number];
 
 /** A role for SSH certificates: a key is signed as `quorate exec` does it, and the certificate checked. */
 export async function checkSshRole(
-  request: AccessDoctorRequest,
+  request: AuthRoleDiagnosticsRequest,
   engine: SshEngineConfig,
   role: SshRole,
 ): Promise<readonly Finding[]> {
   const { session, run, signal } = request;
   const { mount } = engine;
-  const findings = await runAccessCheck('setup', () =>
+  const findings = await runCheckReportingErrorsAsFindings('setup', () =>
     compareWithSetupFile(request, buildSshRoleResources({ ...engine, roles: [role] })),
   );
   if (signal.aborted) return findings;
@@ -54,7 +54,7 @@ export async function checkSshRole(
       okFinding('end', "the test certificate's private key is deleted"),
     ];
   };
-  return [...findings, ...(await runAccessCheck('issue', examine))];
+  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', examine))];
 }
 
 /** Of a public key in a line, as OpenSSH shows it. */

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Environment } from '../../vault/cluster/environment-variables.ts';
 import { loginWithJwt } from '../../vault/auth/jwt.ts';
-import type { AccessSetup } from '../setup-file-schema.ts';
+import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
 
 const HINT =
@@ -12,7 +12,7 @@ const HINT =
 /** How `--try` says to log in where quorate issues no keys, by the names of the roles. @throws QuorateError `usage`. */
 export function parseTestLoginOptions(
   lines: readonly string[],
-  { network, roles }: Pick<AccessSetup, 'network' | 'roles'>,
+  { network, roles }: Pick<AccessSetupFile, 'network' | 'roles'>,
   { cwd, env }: { readonly cwd: string; readonly env: Environment },
 ): ReadonlyMap<string, TestLoginMethod> {
   const given = new Map<string, TestLoginMethod>();

@@ -8,7 +8,7 @@ import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 const MAX_CONCURRENT_LOOKUPS = 8;
 
 /** Tokens that are made to be looked at, and ended. They are known by their accessors, or by a mark in their metadata. */
-export class TestTokenTracker {
+export class TestTokenRevoker {
   readonly #session: ClusterSession;
   /** In the metadata of each of them, and of no other token: `key`, or the serial number of a certificate. */
   readonly mark: string;

@@ -17,14 +17,19 @@ interface CustomChangeSpec {
   readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const createCustomResourceChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
+export const createPlannedChangeWithCallback = ({
+  path,
+  lines,
+  state = 'new',
+  make,
+}: CustomChangeSpec): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state,
   lines,
   make,
 });
 
-export const markResourceUnchanged = (path: string): ResourceChange => ({
+export const createUnchangedPlanEntry = (path: string): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state: 'same',
   lines: [],

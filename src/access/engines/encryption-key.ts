@@ -3,9 +3,9 @@ import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
 import {
-  markResourceUnchanged,
+  createUnchangedPlanEntry,
   createResourceAndVerify,
-  createCustomResourceChange,
+  createPlannedChangeWithCallback,
 } from './custom-resource-change.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
@@ -38,7 +38,7 @@ export async function planTransitKey(
   const { type, 'rotate-every': every = 0 } = key;
   const live = await look();
   if (live === null) {
-    return createCustomResourceChange({
+    return createPlannedChangeWithCallback({
       path,
       lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
       make: (ending) => {
@@ -58,9 +58,9 @@ export async function planTransitKey(
     });
   }
   const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
-  if (isRight(live)) return markResourceUnchanged(path);
+  if (isRight(live)) return createUnchangedPlanEntry(path);
   const deletable = live.deletion_allowed ? ', deletion allowed' : '';
-  return createCustomResourceChange({
+  return createPlannedChangeWithCallback({
     path,
     state: 'changed',
     lines: [`- ${rotation(live.auto_rotate_period)}${deletable}`, `+ ${rotation(every)}`],

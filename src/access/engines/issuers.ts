@@ -52,18 +52,18 @@ async function readIssuer(
 }
 
 /** The key that quorate has made in a PKI engine. */
-export interface QuoratePkiKey {
+export interface ManagedPkiCaKey {
   readonly id: string;
   /** Whether a certificate is for it. */
   readonly isOf: (certificate: X509Certificate) => boolean;
 }
 
 /** @throws as requests do. */
-export async function findQuoratePkiKey(
+export async function findManagedPkiCaKey(
   session: PeerSession,
   mount: string,
   signal: AbortSignal,
-): Promise<QuoratePkiKey | undefined> {
+): Promise<ManagedPkiCaKey | undefined> {
   for (const id of await session.list(`${mount}/keys`, { signal })) {
     const key = (await session.read(`${mount}/key/${id}`, { signal })) as ResponseFields | null;
     if (key?.['key_name'] !== QUORATE_ISSUER_NAME) continue;

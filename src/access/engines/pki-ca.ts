@@ -8,12 +8,12 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
 import {
-  markResourceUnchanged,
+  createUnchangedPlanEntry,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
-  createCustomResourceChange,
+  createPlannedChangeWithCallback,
 } from './custom-resource-change.ts';
-import { readDefaultIssuer, findIssuerByCertificate, findQuoratePkiKey, type PkiIssuer } from './issuers.ts';
+import { readDefaultIssuer, findIssuerByCertificate, findManagedPkiCaKey, type PkiIssuer } from './issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
 
 export interface PkiCaPlan {
@@ -48,11 +48,11 @@ export async function planPkiCa(
 
   const [requestFile, certificateFile] = [request, certificate].map((file) => resolve(dirname(setupFile), file));
   const signed = await readSignedCertificates(certificateFile ?? '');
-  const key = await findQuoratePkiKey(session, mount, signal);
+  const key = await findManagedPkiCaKey(session, mount, signal);
   const isCurrent = signed.some((one) => one.fingerprint256 === current?.certificate.fingerprint256);
   if (current !== undefined && !isCurrent && current.keyId !== key?.id) throw differentCaError(mount, current);
   if (isCurrent || (current !== undefined && signed.length === 0)) {
-    return { changes: [markResourceUnchanged(`${mount}/issuers/import/cert`)] };
+    return { changes: [createUnchangedPlanEntry(`${mount}/issuers/import/cert`)] };
   }
   if (signed.length > 0) {
     const own = signed.find((one) => one.ca && key?.isOf(one));
@@ -78,11 +78,11 @@ function planRootCa(
 ): ResourceChange {
   const path = `${mount}/root/generate/internal`;
   if (current !== undefined) {
-    if (current.certificate.toLegacyObject().subject.CN === name) return markResourceUnchanged(path);
+    if (current.certificate.toLegacyObject().subject.CN === name) return createUnchangedPlanEntry(path);
     throw differentCaError(mount, current);
   }
   const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...KEY, ttl: lifetime };
-  return createCustomResourceChange({
+  return createPlannedChangeWithCallback({
     path,
     lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
@@ -108,7 +108,7 @@ function planIntermediateCsr(
       hint: 'Move the CSR file away, or name another file under request in the setup file.',
     });
   }
-  const key = createCustomResourceChange({
+  const key = createPlannedChangeWithCallback({
     path: making,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
@@ -117,12 +117,12 @@ function planIntermediateCsr(
         {
           path: making,
           body: { common_name: name, ...KEY },
-          look: async () => (await findQuoratePkiKey(session, mount, signal)) !== undefined,
+          look: async () => (await findManagedPkiCaKey(session, mount, signal)) !== undefined,
         },
         signal,
       ),
   });
-  const request = createCustomResourceChange({
+  const request = createPlannedChangeWithCallback({
     path: asking,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
@@ -137,7 +137,7 @@ function planIntermediateCsr(
       await createFileAtomically(file, `${csr.trim()}\n`);
     },
   });
-  return [hasKey ? markResourceUnchanged(making) : key, isWritten ? markResourceUnchanged(asking) : request];
+  return [hasKey ? createUnchangedPlanEntry(making) : key, isWritten ? createUnchangedPlanEntry(asking) : request];
 }
 
 /** The signed certificate with those above it, and that it is the one to sign with. */
@@ -151,7 +151,7 @@ function planCaImport(
   const choosing = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
-    createCustomResourceChange({
+    createPlannedChangeWithCallback({
       path: importing,
       state,
       lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
@@ -166,7 +166,7 @@ function planCaImport(
           signal,
         ),
     }),
-    createCustomResourceChange({
+    createPlannedChangeWithCallback({
       path: choosing,
       state,
       lines: ['+ set this certificate as the default issuer'],

@@ -1,7 +1,7 @@
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
-import type { LoadedAccessSetup } from '../setup-file-schema.ts';
+import type { LoadedAccessSetupFile } from '../setup-file-schema.ts';
 import { planTransitKey } from './encryption-key.ts';
 import { buildPkiResources, buildMountResource, buildSshRoleResources } from './mount-and-role-resources.ts';
 import { planSshCa } from './ssh-ca.ts';
@@ -24,7 +24,7 @@ interface EngineChanges {
 /** What the engines of a file need. @throws as `diffResources` and `planPkiCa`. */
 export async function planSecretsEngineChanges(
   session: PeerSession,
-  { setup, file }: LoadedAccessSetup,
+  { setup, file }: LoadedAccessSetupFile,
   { flavour, tell, signal }: EngineOptions,
 ): Promise<EngineChanges> {
   const changes: ResourceChange[] = [];

@@ -4,10 +4,10 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
 import {
-  markResourceUnchanged,
+  createUnchangedPlanEntry,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
-  createCustomResourceChange,
+  createPlannedChangeWithCallback,
 } from './custom-resource-change.ts';
 
 interface SshAuthority {
@@ -26,8 +26,8 @@ export async function planSshCa(
   const look = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
   // OpenBao 2.7.2 makes another authority, and signs with that, each time it is asked by config/ca.
   const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
-  if ((await look()) !== undefined) return markResourceUnchanged(path);
-  return createCustomResourceChange({
+  if ((await look()) !== undefined) return createUnchangedPlanEntry(path);
+  return createPlannedChangeWithCallback({
     path,
     lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
     async make(ending) {

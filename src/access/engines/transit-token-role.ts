@@ -1,6 +1,6 @@
 import { transitTokenRoleName } from '../../credentials/providers/transit-token.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import type { AccessSetup } from '../setup-file-schema.ts';
+import type { AccessSetupFile } from '../setup-file-schema.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 /** What a program does with a key that signs, and with one that encrypts. A hash that is chosen is in the path. */
@@ -25,7 +25,10 @@ export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule
  * policy, and as an orphan none of the maker's identity, which a child would have. An orphan outlives its maker's login, and
  * is not bound to the maker's networks (OpenBao 2.7.2, Vault 1.14.0): so it has an end and networks of its own.
  */
-export function buildTransitTokenRole(setup: AccessSetup, key: TransitKeyConfig): Readonly<Record<string, unknown>> {
+export function buildTransitTokenRole(
+  setup: AccessSetupFile,
+  key: TransitKeyConfig,
+): Readonly<Record<string, unknown>> {
   return {
     allowed_policies: [transitTokenRoleName(key.mount, key.name)],
     allowed_policies_glob: [],
@@ -41,7 +44,7 @@ export function buildTransitTokenRole(setup: AccessSetup, key: TransitKeyConfig)
 }
 
 /** Those of all roles of the file; none where one of them has none. */
-function collectRoleNetworks({ network, roles }: AccessSetup): readonly string[] {
+function collectRoleNetworks({ network, roles }: AccessSetupFile): readonly string[] {
   const all = roles.map((one) => one.network ?? network);
   if (all.length === 0) return network;
   return all.some((some) => some.length === 0) ? [] : [...new Set(all.flat())];

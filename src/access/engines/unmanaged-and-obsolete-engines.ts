@@ -6,12 +6,12 @@ import type { ResponseFields } from '../../vault/responses/parse.ts';
 import type { StaleResource } from '../../vault/setup/stale-resources.ts';
 import type { VaultResource } from '../../vault/setup/resource.ts';
 import {
-  listPkiBackedCertAuthRoles,
-  accessKeyAdminPolicyName,
-  policyOwnerComment,
+  listCertAuthRolesWithPkiIssuer,
+  apiKeyAdminPolicyName,
+  buildManagedPolicyHeader,
   pkiSigningRolePath,
 } from '../auth-role-resources.ts';
-import type { AccessSetup } from '../setup-file-schema.ts';
+import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { listEngineMounts } from './schema.ts';
 
 /** The longest that a certificate of a PKI engine can last, its authority's included: servers allow 32 days by default. */
@@ -21,7 +21,7 @@ const ENGINES = new Set(['pki', 'ssh', 'transit']);
 
 /** What an engine is made with, and nobody is held to afterwards. Its description says which file made it. */
 export function buildMountSettings(
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   { path, kind, data }: VaultResource,
 ): ResponseFields | undefined {
   if (kind !== 'mount' || !ENGINES.has(String(data['type']))) return undefined;
@@ -30,7 +30,7 @@ export function buildMountSettings(
   );
   const longest = Math.max(PKI_MAX_LEASE_TTL_SECONDS, ...lifetimes);
   return {
-    description: accessKeyAdminPolicyName(setup),
+    description: apiKeyAdminPolicyName(setup),
     ...(data['type'] === 'pki' && { config: { max_lease_ttl: `${longest}s` } }),
   };
 }
@@ -38,7 +38,7 @@ export function buildMountSettings(
 /** The engine of the file that a path is in, where another made it. */
 export async function findUnmanagedEngine(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   path: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
@@ -47,20 +47,20 @@ export async function findUnmanagedEngine(
   );
   if (mount === undefined) return undefined;
   const live = (await session.read(readPath('readMount', { mount_point: mount }), { signal })) as ResponseFields | null;
-  return live?.['description'] === accessKeyAdminPolicyName(setup) ? undefined : mount;
+  return live?.['description'] === apiKeyAdminPolicyName(setup) ? undefined : mount;
 }
 
 /** Roles that the file has no more, in engines that it made. The engines stay, and so do their authorities. */
 export async function findObsoleteEngineRoles(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
   const wanted = new Set([
     ...[...setup.certificates, ...setup.ssh].flatMap(({ mount, roles }) =>
       roles.map(({ name }) => `${mount}/roles/${name}`),
     ),
-    ...listPkiBackedCertAuthRoles(setup).map((role) => pkiSigningRolePath(setup, role)),
+    ...listCertAuthRolesWithPkiIssuer(setup).map((role) => pkiSigningRolePath(setup, role)),
   ]);
   const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
     // Who sets up logins alone need not be allowed to see engines.
@@ -70,10 +70,7 @@ export async function findObsoleteEngineRoles(
   const mounts = (await reading) as Readonly<Record<string, ResponseFields | undefined>> | null;
   const left: StaleResource[] = [];
   for (const [mount, about] of Object.entries(mounts ?? {})) {
-    if (
-      about?.['description'] !== accessKeyAdminPolicyName(setup) ||
-      (about['type'] !== 'pki' && about['type'] !== 'ssh')
-    )
+    if (about?.['description'] !== apiKeyAdminPolicyName(setup) || (about['type'] !== 'pki' && about['type'] !== 'ssh'))
       continue;
     for (const name of await session.list(`${mount}roles`, { signal })) {
       const path = `${mount}roles/${name}`;
@@ -86,7 +83,7 @@ export async function findObsoleteEngineRoles(
 /** The logins for keys that the file has no more, known by their policies. The keys stay. */
 export async function findObsoleteTransitTokenRoles(
   session: PeerSession,
-  setup: AccessSetup,
+  setup: AccessSetupFile,
   policies: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
@@ -95,7 +92,7 @@ export async function findObsoleteTransitTokenRoles(
   for (const name of policies.filter((one) => one.startsWith('quorate-key.') && !wanted.has(one))) {
     const path = readPath('readAclPolicy', { name });
     const live = (await session.read(path, { signal })) as ResponseFields | null;
-    if (!String(live?.['policy']).startsWith(policyOwnerComment(setup))) continue;
+    if (!String(live?.['policy']).startsWith(buildManagedPolicyHeader(setup))) continue;
     const role = readPath('getTokenRole', { role_name: name });
     if ((await session.read(role, { signal })) !== null) left.push({ path: role, lines: [] });
     left.push({ path, lines: [] });

@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 
 /** The adapters that ceremonies use, from the context. */
-export async function createCeremonyAdapters(context: CommandContext): Promise<CeremonyDependencies> {
+export async function createCeremonyDependencies(context: CommandContext): Promise<CeremonyDependencies> {
   const openpgp = await context.openpgp();
   return {
     now: () => new Date(),

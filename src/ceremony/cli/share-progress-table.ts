@@ -28,7 +28,7 @@ export function formatShareProgressTable(peers: SharePromptDetails['peers'], lab
 }
 
 /** What the ceremony is about, in one line: `prod-eu   3 peers   threshold 3 of 5`. */
-export function formatThresholdHeading({ cluster, peers, needed, shares }: SharePromptDetails): string {
+export function formatClusterAndThresholdHeading({ cluster, peers, needed, shares }: SharePromptDetails): string {
   const count = peers.length === 0 ? [] : [formatCount(peers.length, 'peer', 'peers')];
   return [cluster, ...count, `threshold ${needed}${shares === undefined ? '' : ` of ${shares}`}`].join('   ');
 }

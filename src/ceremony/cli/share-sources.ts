@@ -116,7 +116,7 @@ export async function readShareFromPromptedPath(
  * must not see it on the screen. The gpg that is returned may ask at this terminal meanwhile, after a line that names
  * the key and its use.
  */
-export function suppressEchoExceptForGpg(
+export function disableTerminalEchoExceptForGpg(
   context: Pick<CommandContext, 'prompts' | 'output'>,
   gpg: ExternalPrograms['gpg'],
   use: PassphrasePromptDetails = { object: 'your share' },

@@ -11,10 +11,10 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ExternalPrograms } from '../../core/programs/external-programs.ts';
 import { Secret } from '../../core/secret.ts';
 import { formatRelativePath, wrapLines } from '../../core/text-layout.ts';
-import { formatThresholdHeading, formatShareProgressTable } from './share-progress-table.ts';
+import { formatClusterAndThresholdHeading, formatShareProgressTable } from './share-progress-table.ts';
 import { createShareDecryptionTestPrompts } from './share-decryption-test-prompts.ts';
 import {
-  suppressEchoExceptForGpg,
+  disableTerminalEchoExceptForGpg,
   readShareFromPromptedPath,
   readShareSource,
   type ShareSource,
@@ -45,7 +45,10 @@ export function createTerminalParticipantPrompts(
   const sources = [...(options.sources ?? [])];
   prompts.quiet(true);
   const gpgFor = (use: PassphrasePromptDetails): ExternalPrograms['gpg'] =>
-    makeCancelRetryable(context, withCustodianKey(context, suppressEchoExceptForGpg(context, programs.gpg, use)));
+    makeCancelRetryable(
+      context,
+      withCustodianKey(context, disableTerminalEchoExceptForGpg(context, programs.gpg, use)),
+    );
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
     return home === undefined ? { signal } : { home, signal };
@@ -62,7 +65,7 @@ export function createTerminalParticipantPrompts(
   async function askShare(request: SharePromptDetails): Promise<ShareInput | null> {
     output.say();
     if (!headed) {
-      output.say(output.paint.strong(formatThresholdHeading(request)));
+      output.say(output.paint.strong(formatClusterAndThresholdHeading(request)));
       output.say();
     }
     headed = true;

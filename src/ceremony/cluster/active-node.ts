@@ -11,7 +11,7 @@ const NO_RESPONSE_TIMEOUT_MS = 5000;
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
 /** ms for which a leader counts as new: the election after a crash or a frozen network is often followed by another. */
-export const LEADER_STABILITY_MS = 5000;
+export const MIN_LEADER_TENURE_MS = 5000;
 
 /** After these an operation starts again on whichever peer leads then: what was given is void. */
 export const FAILOVER_ERROR_CODES = new Set<string>([
@@ -144,9 +144,9 @@ export class ActiveNodeSession {
    * @throws QuorateError `leader-changed` like `check`.
    */
   async untilSteady(run: Pick<CeremonyContext, 'signal' | 'people'>): Promise<void> {
-    const steadyFrom = Date.now() + LEADER_STABILITY_MS - getActiveDurationMs(this.#activeTime);
+    const steadyFrom = Date.now() + MIN_LEADER_TENURE_MS - getMsSinceBecameActiveNode(this.#activeTime);
     if (Date.now() < steadyFrom) {
-      const seconds = LEADER_STABILITY_MS / 1000;
+      const seconds = MIN_LEADER_TENURE_MS / 1000;
       run.people.say(`  ${this.peer.name} was just elected. Waiting until it has been active for ${seconds} seconds.`);
     }
     while (Date.now() < steadyFrom) {
@@ -170,7 +170,7 @@ export class ActiveNodeSession {
  * For how many ms a peer has been leading, by the local clock, which may be behind; Infinity where it does not say since
  * when, as a server without high availability.
  */
-export function getActiveDurationMs(activeTime: string | undefined): number {
+export function getMsSinceBecameActiveNode(activeTime: string | undefined): number {
   return activeTime === undefined ? Infinity : Math.max(0, Date.now() - Date.parse(activeTime));
 }
 

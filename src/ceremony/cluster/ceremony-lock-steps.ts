@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { cancelOperationsAfterTimeout } from '../engine/input-timeout.ts';
-import { isFindingAccepted } from '../preflight/findings.ts';
-import { readKilledCeremonyRecord } from '../engine/ceremony-history.ts';
+import { isFailedCheckOverridden } from '../preflight/findings.ts';
+import { readRecordOfCrashedCeremony } from '../engine/ceremony-history.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
 import { requireClusterLeader, type ActiveNodeSession, withPeerSession } from './active-node.ts';
 import {
@@ -13,9 +13,9 @@ import {
   readCeremonyLock,
   releaseCeremonyLock,
   isLockRecordedAsHeld,
-  updateLockNonce,
+  writeOperationNonceToLock,
 } from './ceremony-lock.ts';
-import { getOpeningEvent } from '../record/events.ts';
+import { getCeremonyOpenedEvent } from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
 import { cancelRecordedKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
 import { findPendingOperations } from '../rotation/pending-key-operations.ts';
@@ -35,7 +35,7 @@ const LOCK_RETRY_MS = 500;
 
 /** The claim of this ceremony, from its record: a resumed one has the same. */
 function buildLockHolder({ events }: CeremonyContext): CeremonyLockHolder {
-  const { id, kind } = getOpeningEvent(events);
+  const { id, kind } = getCeremonyOpenedEvent(events);
   return { ceremony: id, kind, who: findAdministrator(events) ?? 'the administrator', nonce: '' };
 }
 
@@ -95,7 +95,7 @@ export function withLockReleaseOnError(
 export async function holdsCeremonyLock(run: CeremonyContext, session: PeerSession): Promise<boolean> {
   const state = await readCeremonyLock(session, { signal: run.signal });
   if (state.kind === 'held') return state.holder.ceremony === buildLockHolder(run).ceremony;
-  return state.kind === 'missing' && isFindingAccepted(run, CEREMONY_LOCK_CHECK);
+  return state.kind === 'missing' && isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK);
 }
 
 /**
@@ -132,7 +132,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
     }
     await run.record({ event: 'lock', state: 'taken' });
   } catch (error) {
-    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) {
+    if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) {
       // A write whose reply was lost may have taken it: `withLockReleaseOnError` releases it then, or says that it could not.
       if (seen.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
       throw error;
@@ -159,7 +159,7 @@ export async function releaseAndRecordLock(
 ): Promise<void> {
   // Also when somebody interrupts: no signal.
   const freed = await releaseCeremonyLock(session, buildLockHolder(run)).catch((error: unknown) => {
-    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) throw error;
+    if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) throw error;
     return undefined;
   });
   if (freed === undefined)
@@ -180,10 +180,10 @@ export async function storeNonceInCeremonyLock(
   nonce: string,
 ): Promise<void> {
   try {
-    await updateLockNonce(leadership.session, buildLockHolder(run), nonce, { signal: run.signal });
+    await writeOperationNonceToLock(leadership.session, buildLockHolder(run), nonce, { signal: run.signal });
   } catch (error) {
     if (isUnsettled(error)) await leadership.check(run);
-    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) throw error;
+    if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) throw error;
   }
 }
 
@@ -221,7 +221,7 @@ export async function offerLockTakeover(run: CeremonyContext): Promise<string | 
 
 /** Where the holder is known to have been killed, what it had under way is cancelled, and nobody need be asked. */
 async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
-  const left = await readKilledCeremonyRecord(run, holder);
+  const left = await readRecordOfCrashedCeremony(run, holder);
   if (left === undefined) return false;
   await cancelRecordedKeyOperations(run, left);
   run.people.say(
@@ -239,7 +239,7 @@ function confirmAbandoned(run: CeremonyContext, holder: CeremonyLockHolder): Pro
 /** Time alone never frees a lock: somebody must agree, and every peer must be seen idle. */
 async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
   if (
-    !isFindingAccepted(run, CEREMONY_LOCK_CHECK) &&
+    !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK) &&
     !(await cleanUpKilledCeremony(run, holder)) &&
     !(await confirmAbandoned(run, holder))
   )

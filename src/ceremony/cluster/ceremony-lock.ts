@@ -75,7 +75,7 @@ export async function acquireCeremonyLock(
  * @throws QuorateError `ceremony-locked` when the lock is no longer this ceremony's: whoever started something must
  *   cancel it then; otherwise as `acquireCeremonyLock`.
  */
-export async function updateLockNonce(
+export async function writeOperationNonceToLock(
   session: PeerSession,
   own: Pick<CeremonyLockHolder, 'ceremony'>,
   nonce: string,

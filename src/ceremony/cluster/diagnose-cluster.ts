@@ -19,7 +19,7 @@ export const SEALED_AUTO_UNSEAL_HINT =
   'restart any peer that is still unsealed.';
 
 /** The next step for peers without data in a cluster that was initialised. */
-export const formatEmptyPeerHint = (names: readonly string[]): string =>
+export const formatUninitialisedPeerHint = (names: readonly string[]): string =>
   `Do not initialise ${names.join(', ')}: that would create a second cluster. An empty server joins an unsealed one through ` +
   'retry_join in its configuration, or with `operator raft join`, and can then be unsealed.';
 
@@ -48,7 +48,7 @@ export function diagnoseCluster(
   }
   const empty = namesOf(({ state }) => state === 'uninitialised');
   if (empty.length > 0 && surveys.some(({ seal }) => seal?.initialised === true)) {
-    remarks.push({ code: 'uninitialised', text: formatEmptyPeerHint(empty) });
+    remarks.push({ code: 'uninitialised', text: formatUninitialisedPeerHint(empty) });
   }
   const isAutoSealed = (survey: PeerStatus): boolean =>
     survey.state === 'sealed' &&

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
-import type { OperatorTask } from '../people/participant-prompts.ts';
+import type { ServerOperatorInstruction } from '../people/participant-prompts.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 
 const MAX_PROMPTS = 5;
@@ -13,7 +13,7 @@ const POLL_INTERVAL_MS = 500;
 
 interface VerifiedManualStep {
   readonly say: string;
-  readonly task?: OperatorTask;
+  readonly task?: ServerOperatorInstruction;
   /** What is still not as it should be; undefined when all is. */
   readonly why: () => Promise<string | undefined>;
 }
@@ -71,7 +71,7 @@ interface RestartOptions {
    * reports itself that it was restarted.
    */
   readonly isBack?: () => Promise<boolean>;
-  readonly task?: OperatorTask;
+  readonly task?: ServerOperatorInstruction;
   /** The script's restart command, which is run once in place of asking an operator. */
   readonly command?: string | undefined;
 }

@@ -4,10 +4,15 @@ import { apiCall } from '../../vault/api/commands.ts';
 import type { LeaderStatus, Peer } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { promptUntilManualStepVerified } from './manual-restart.ts';
-import { failedCheck, toErrorDetails, type PreflightFinding, isFindingAccepted } from '../preflight/findings.ts';
+import {
+  failedCheck,
+  findingsToErrorDetails,
+  type PreflightFinding,
+  isFailedCheckOverridden,
+} from '../preflight/findings.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireActivePeer, withActiveNodeChangeDetection, withActivePeerSession } from './active-node.ts';
-import { VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
+import { RAFT_VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 import { pollUntil } from '../../core/retry.ts';
 
@@ -79,7 +84,7 @@ async function findActive(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Pro
  * @throws QuorateError `preflight-failed`.
  */
 export async function assertPeerSafeToStop(run: CeremonyContext, peer: Peer): Promise<void> {
-  if (isFindingAccepted(run, VOTERS_CHECK_CODE) || (await readLeaderStatus(run, peer)) === undefined) return;
+  if (isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE) || (await readLeaderStatus(run, peer)) === undefined) return;
   const others = run.cluster.peers.filter((one) => one !== peer);
   const { index, behind } = await waitForReplication(run, others);
   if (behind.length > 0) throw unsafeToStopError(peer, behind.map(describeLag));
@@ -108,7 +113,7 @@ export async function assertQuorumWithoutPeer(run: CeremonyContext, peer: Peer):
 
 const describeLag = ({ name }: Peer): PreflightFinding =>
   failedCheck(
-    VOTERS_CHECK_CODE,
+    RAFT_VOTERS_CHECK_CODE,
     `${name} is sealed, unreachable or behind the active node`,
     'Start the peer if it is down, and run quorate unseal if it is sealed.',
   );
@@ -116,7 +121,7 @@ const describeLag = ({ name }: Peer): PreflightFinding =>
 function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): QuorateError {
   const message = `cannot safely take ${peer.name} out of service now: ${failures[0]?.message ?? ''}`.slice(0, 390);
   return new QuorateError('preflight-failed', message, {
-    faults: toErrorDetails(failures),
+    faults: findingsToErrorDetails(failures),
     hint: 'Fix these problems, then resume the ceremony.',
   });
 }

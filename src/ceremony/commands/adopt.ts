@@ -22,7 +22,7 @@ import {
 } from './adopt/cluster-setup.ts';
 import { kubernetesOptions } from './adopt/kubernetes.ts';
 import { discoverPeers } from './adopt/discover-peers.ts';
-import { findRejectedAppRole } from './adopt/detect-rejected-approle.ts';
+import { findAppRoleWithRejectedCredentials } from './adopt/detect-rejected-approle.ts';
 import { addCustodianTokenPrerequisites } from './adopt/custodian-token-setup.ts';
 import { resolveClusterToAdopt, suggestClusterName, logInAsAdministrator } from './adopt/select-cluster.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
@@ -100,7 +100,7 @@ export const command = defineCommand({
       const basic = await loadCeremonyPrerequisites();
       const refused =
         hasLogin && values['own-login'] !== true
-          ? await findRejectedAppRole(context, administrator, existing.auth, basic.role)
+          ? await findAppRoleWithRejectedCredentials(context, administrator, existing.auth, basic.role)
           : undefined;
       const makesLogin = refused !== undefined || (!hasLogin && values['own-login'] !== true);
       const { needs, advice } = await addCustodianTokenPrerequisites(context, administrator, {

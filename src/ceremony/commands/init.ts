@@ -10,7 +10,7 @@ import {
 } from '../cli/common-options.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
+import { askWhetherCustodiansAreRemote, remoteCustodiansOption } from './remote-custodians-option.ts';
 
 const options = {
   'cluster': { value: 'NAME', description: 'the cluster in quorate.yaml' },
@@ -141,7 +141,7 @@ async function buildScriptFromOptions(
       ? undefined
       : await parseNameAndKeyFileOption(context, administrator, { keyless: plain });
   // Tickets are encrypted to the custodians' keys, so a lab without keys is not asked.
-  const isRemote = await askRemoteCustodians(context, flags['remote-custodians'], !plain);
+  const isRemote = await askWhetherCustodiansAreRemote(context, flags['remote-custodians'], !plain);
   if (isRemote === true) {
     context.output.warn(
       "remote custodians also need SSH keys: after the init, add each key's fingerprint to the custodian roster, under ssh. " +

@@ -10,7 +10,7 @@ export const remoteCustodiansOption = {
 } as const;
 
 /** Returns the option's answer, else the answer at the terminal; undefined if there is neither. */
-export async function askRemoteCustodians(
+export async function askWhetherCustodiansAreRemote(
   { prompts }: Pick<CommandContext, 'prompts'>,
   option: string | undefined,
   mayAsk: boolean,

@@ -7,7 +7,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { walletArgument } from '../../wallet/cli/load-mpc-node.ts';
 import {
-  resolveNodeHome,
+  resolveMpcNodeHomeFolder,
   loadConfiguredWallet,
   resolveNodeName,
   nodeOptions,
@@ -56,7 +56,7 @@ export const command = defineCommand({
       'title': `${values.trial === true ? 'Trial restore' : 'Restore'} of the share of ${node} in ${wallet}`,
       wallet,
       node,
-      'home': resolveNodeHome(context, values.home),
+      'home': resolveMpcNodeHomeFolder(context, values.home),
       'backup': resolve(context.cwd, values.backup),
       'go-back': values['go-back'],
       'trial': values.trial,

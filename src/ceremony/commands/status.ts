@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
 import { diagnoseCluster } from '../cluster/diagnose-cluster.ts';
-import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
+import { warnOfPodsWithoutTls } from '../preflight/common-checks.ts';
 import { diagnoseReplication } from '../cluster/replication.ts';
 import {
   computeClockSkewMs,
@@ -35,7 +35,7 @@ export const command = defineCommand({
     const namespaces = inner.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
     const remarks = [
       ...diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length }),
-      ...warnOfPlaintextPods(peers).map(({ code, message }) => ({ code, text: message })),
+      ...warnOfPodsWithoutTls(peers).map(({ code, message }) => ({ code, text: message })),
       ...(await diagnoseReplication(surveys, context.signal)),
     ];
     const result = {

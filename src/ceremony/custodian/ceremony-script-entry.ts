@@ -1,22 +1,22 @@
 import { renderYaml } from '../../core/documents/yaml.ts';
 
 /** A custodian as a ceremony's script names one. */
-export interface CustodianScriptEntry {
+export interface CeremonyScriptCustodianEntry {
   readonly name: string;
   readonly pgp: { readonly file: string; readonly fingerprint: string };
   readonly ssh: { readonly fingerprint: string };
 }
 
 /** @param fileName the public file's name; the administrator keeps it in keys/, beside the script. */
-export function createCustodianScriptEntry(
+export function createCeremonyScriptCustodianEntry(
   { name, pgp, ssh }: { readonly name: string; readonly pgp: string; readonly ssh: string },
   fileName: string,
-): CustodianScriptEntry {
+): CeremonyScriptCustodianEntry {
   return { name, pgp: { file: `keys/${fileName}`, fingerprint: formatPgpFingerprint(pgp) }, ssh: { fingerprint: ssh } };
 }
 
 /** Renders an entry, indented as the list `custodians:` is in the scripts of `ceremony new`. */
-export function renderCustodianScriptEntry(entry: CustodianScriptEntry): readonly string[] {
+export function renderCeremonyScriptCustodianEntry(entry: CeremonyScriptCustodianEntry): readonly string[] {
   const lines = renderYaml({ custodians: [entry] })
     .trimEnd()
     .split('\n');

@@ -24,7 +24,7 @@ interface PaperLine {
 }
 
 /** Renders the sheet to print. The caller wipes it. */
-export function renderPaperCopy(
+export function renderSharePaperCopy(
   share: Secret,
   facts: { readonly cluster: string; readonly generation: number; readonly holder: string },
 ): Secret {
@@ -76,7 +76,7 @@ export function renderPaperCopy(
  * @returns the share's bytes, which the caller wipes; undefined when the text is not from a paper copy.
  * @throws QuorateError `share-invalid` that names the first line that is mistyped or missing.
  */
-export function parsePaperCopy(text: Uint8Array): Uint8Array | undefined {
+export function parseSharePaperCopy(text: Uint8Array): Uint8Array | undefined {
   return withLines(text, (lines) => {
     if (!lines.some(isPlausible)) return undefined;
     const correct = countCorrect(lines);

@@ -2,7 +2,7 @@ import { getLastShareVerificationTime } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import {
   matchesRosterEntry,
-  type LastCeremonyRoster,
+  type RosterFromLastJoinedCeremony,
   readLastCeremonyRoster,
   readCustodianShareStore,
   type ShareStoreEntry,
@@ -41,7 +41,7 @@ function evaluate(
   entry: ShareStoreEntry,
   entries: readonly ShareStoreEntry[],
   reviewed: Roster | undefined,
-  marked: LastCeremonyRoster | undefined,
+  marked: RosterFromLastJoinedCeremony | undefined,
 ): Evaluation {
   if (reviewed !== undefined && marked !== undefined) {
     const roster = chooseRoster(reviewed, marked);
@@ -56,7 +56,10 @@ function evaluate(
 }
 
 /** Returns the roster that is in effect; undefined when the two contradict each other. */
-function chooseRoster(reviewed: Roster, { roster: marked, markedAt }: LastCeremonyRoster): Roster | undefined {
+function chooseRoster(
+  reviewed: Roster,
+  { roster: marked, markedAt }: RosterFromLastJoinedCeremony,
+): Roster | undefined {
   if (hasSameShares(marked.shares, reviewed.shares)) return reviewed;
   if (hasSameShares(marked.previous ?? [], reviewed.shares)) return marked;
   // The reviewed roster is a later generation, or that of a new cluster with this name. If its shares are older than the

@@ -55,7 +55,7 @@ export type ShareStoreEntry = v.InferOutput<typeof descriptionSchema> & { readon
 
 const markSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp()), roster: rosterSchema });
 
-export type LastCeremonyRoster = v.InferOutput<typeof markSchema>;
+export type RosterFromLastJoinedCeremony = v.InferOutput<typeof markSchema>;
 
 /**
  * Stores an encrypted share, syncs it and reads it back. Saving it again changes nothing, and it never replaces another.
@@ -110,11 +110,11 @@ export async function saveLastCeremonyRoster(home: string, roster: Roster): Prom
   const folder = clusterFolder(home, roster.cluster);
   await ensurePrivateFolder(folder);
   await writeJson(join(folder, ROSTER_FILE), { markedAt: new Date().toISOString(), roster });
-  await markStoredSharesAsActivated(home, roster);
+  await markStoredSharesListedInRoster(home, roster);
 }
 
 /** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
-export async function markStoredSharesAsActivated(home: string, roster: Roster): Promise<void> {
+export async function markStoredSharesListedInRoster(home: string, roster: Roster): Promise<void> {
   const listed = [...roster.shares, ...(roster.previous ?? [])];
   const inEffectAt = new Date(getLastShareVerificationTime(roster) || Date.now()).toISOString();
   for (const entry of (await readCustodianShareStore(home)).entries) {
@@ -123,7 +123,10 @@ export async function markStoredSharesAsActivated(home: string, roster: Roster):
 }
 
 /** Returns the roster that `saveLastCeremonyRoster` was last given for a cluster. @throws QuorateError `file-invalid`. */
-export async function readLastCeremonyRoster(home: string, cluster: string): Promise<LastCeremonyRoster | undefined> {
+export async function readLastCeremonyRoster(
+  home: string,
+  cluster: string,
+): Promise<RosterFromLastJoinedCeremony | undefined> {
   const mark = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), markSchema));
   // Two names that differ in case share a folder on macOS.
   return mark?.roster.cluster === cluster ? mark : undefined;

@@ -5,10 +5,10 @@ import { isQuorateError } from '../../core/errors.ts';
 import { isRestorePending, isSnapshotRestored } from '../kinds/restore/snapshot-restore-plan.ts';
 import { type CeremonyLockHolder, isLockRecordedAsHeld } from '../cluster/ceremony-lock.ts';
 import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
-import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
+import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 import { upgradeLegacyLine } from '../record/legacy-events.ts';
-import { readRecordLockState } from './record-folder-lock.ts';
+import { readRecordFolderLockState } from './record-folder-lock.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
 
@@ -88,7 +88,7 @@ async function readRecordedCeremony(folder: string): Promise<PastCeremony> {
 
 async function classifyCeremony(folder: string, lines: readonly RecordLine[]): Promise<RecordedCeremonyState> {
   if (lines.at(-1)?.event === 'ceremony.closed') return 'finished';
-  if ((await readRecordLockState(folder)) === 'held') return 'under way';
+  if ((await readRecordFolderLockState(folder)) === 'held') return 'under way';
   return nothingHappened(lines) && (await hasNothingElse(folder)) ? 'nothing happened' : 'unfinished';
 }
 
@@ -129,11 +129,11 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
 
 /** Outputs and signatures are of something. */
 async function hasNothingElse(folder: string): Promise<boolean> {
-  return (await readdir(folder)).every((name) => name === RECORD_FILE || name === SCRIPT_FILE);
+  return (await readdir(folder)).every((name) => name === RECORD_FILE || name === CEREMONY_SCRIPT_FILE);
 }
 
 /** Removes the record of an attempt in which nothing happened, and no other. @returns whether it did. */
-export async function removeRecordOfNoOpCeremony(folder: string): Promise<boolean> {
+export async function deleteRecordIfNothingHappened(folder: string): Promise<boolean> {
   if ((await readRecordedCeremony(folder)).state !== 'nothing happened') return false;
   await rm(folder, { recursive: true });
   return true;
@@ -146,7 +146,7 @@ const SELF_CONTAINED_KINDS = new Set(['drill', 'rotate-root-key', 'rotate-recove
  * The record of the ceremony that holds the lock, where it is known that its process on this machine was killed, and that
  * nothing on the cluster waits for it: whoever comes next may clear away what it left.
  */
-export async function readKilledCeremonyRecord(
+export async function readRecordOfCrashedCeremony(
   run: Pick<CeremonyContext, 'folder'>,
   holder: CeremonyLockHolder,
 ): Promise<readonly RecordLine[] | undefined> {
@@ -154,7 +154,7 @@ export async function readKilledCeremonyRecord(
   if (
     !SELF_CONTAINED_KINDS.has(holder.kind) ||
     !/^[\w.-]+$/.test(holder.ceremony) ||
-    (await readRecordLockState(folder)) !== 'cut off'
+    (await readRecordFolderLockState(folder)) !== 'cut off'
   )
     return undefined;
   try {

@@ -30,13 +30,13 @@ export interface CeremonyCluster {
   readonly configFolders?: readonly string[];
 }
 
-export interface WalletNodeSelector {
+export interface MpcWalletNodeSelector {
   readonly wallet: string;
   readonly node: string;
   readonly home?: string | undefined;
 }
 
-export interface WalletNode {
+export interface MpcWalletNode {
   readonly wallet: Wallet;
   readonly node: MpcNode;
   /** The name of the node's cluster in quorate.yaml. */
@@ -69,7 +69,7 @@ export interface CeremonyContext {
   /** The same cluster in a namespace with a seal of its own, and who holds the shares of that. */
   enter?(namespace: string): Promise<Pick<CeremonyContext, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
   /** This machine as a node of a wallet, logged in as that node. It is opened once, and closed when the command ends. */
-  readonly walletNode?: (choice: WalletNodeSelector) => Promise<WalletNode>;
+  readonly walletNode?: (choice: MpcWalletNodeSelector) => Promise<MpcWalletNode>;
   /** Starts servers on this machine, to open snapshots in. */
   readonly temporaryServers?: TemporaryServers;
 }

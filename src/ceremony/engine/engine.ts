@@ -6,24 +6,24 @@ import { syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { runScriptedManualSteps, findUnrecordedManualSteps } from './manual-steps.ts';
 import {
-  readAcceptedFindings,
+  readOverriddenChecks,
   formatFailedFindings,
   preflightFailedError,
   recordFindings,
   type PreflightFinding,
 } from '../preflight/findings.ts';
-import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
+import { warnOfPodsWithoutTls } from '../preflight/common-checks.ts';
 import type { CeremonyContext, CeremonyStep } from './ceremony-kind.ts';
 import {
-  listScriptCustodians,
+  listCeremonyScriptCustodians,
   type LoadedCeremonyScript,
-  checkScriptPublicKeys,
+  checkCeremonyScriptPublicKeys,
   addRosterSshKeys,
 } from './load-script.ts';
 import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-conflicts.ts';
-import { findValuesForAuditHmac, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
-import { filterRecordLines, getOpeningEvent, type RecordEvent } from '../record/events.ts';
-import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
+import { extractAuditHmacInput, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
+import { filterRecordLines, getCeremonyOpenedEvent, type RecordEvent } from '../record/events.ts';
+import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
 import { sha256 } from '../record/line-format.ts';
 import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/output-checksums.ts';
@@ -31,8 +31,12 @@ import { listParticipants } from '../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
 import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
 import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated.ts';
-import { withRecordLock } from './record-folder-lock.ts';
-import { findUnrecordedParticipants, buildParticipantEvents, findUnlistedCustodians } from '../people/participants.ts';
+import { withRecordFolderLock } from './record-folder-lock.ts';
+import {
+  findUnrecordedParticipants,
+  buildParticipantEvents,
+  findCustodiansMissingFromScript,
+} from '../people/participants.ts';
 
 /*
  * From a command to the servers: commands/ turns options into a script (`runCeremonyCommand`) and brings the people, the login and
@@ -89,7 +93,7 @@ export async function startCeremony(
   assertNoSecretsInRecordedSettings(script, setting, folder);
   await ensurePrivateFolder(options.records);
   await mkdir(folder, { mode: 0o700 });
-  return withRecordLock(folder, () => begin(loaded, setting, options, { id, folder }));
+  return withRecordFolderLock(folder, () => begin(loaded, setting, options, { id, folder }));
 }
 
 async function begin(
@@ -99,7 +103,7 @@ async function begin(
   { id, folder }: { readonly id: string; readonly folder: string },
 ): Promise<CeremonyOutcome> {
   const { script, text, kind } = loaded;
-  await writeNewFile(join(folder, SCRIPT_FILE), text);
+  await writeNewFile(join(folder, CEREMONY_SCRIPT_FILE), text);
   const recorder = await createRecord(join(folder, RECORD_FILE), {
     now: () => setting.tools.now(),
     ...(options.rehearsal ? { mode: 'REHEARSAL' as const } : {}),
@@ -138,7 +142,7 @@ export function resumeCeremony(
   setting: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  return withRecordLock(folder, () => resume(loaded, setting, folder));
+  return withRecordFolderLock(folder, () => resume(loaded, setting, folder));
 }
 
 async function resume(
@@ -149,10 +153,10 @@ async function resume(
   assertNoSecretsInRecordedSettings(loaded.script, setting, folder);
   const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
   try {
-    if (getOpeningEvent(recorder.lines).script !== sha256(loaded.text)) {
+    if (getCeremonyOpenedEvent(recorder.lines).script !== sha256(loaded.text)) {
       throw new QuorateError(
         'record-invalid',
-        `${SCRIPT_FILE} differs from the ceremony script that this ceremony was started with`,
+        `${CEREMONY_SCRIPT_FILE} differs from the ceremony script that this ceremony was started with`,
         {
           hint: 'Restore the approved script.',
         },
@@ -186,10 +190,15 @@ async function execute(
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
   const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
-  const { keys, findings } = await checkScriptPublicKeys(loaded.script, setting.scriptFolder, setting.tools, days);
+  const { keys, findings } = await checkCeremonyScriptPublicKeys(
+    loaded.script,
+    setting.scriptFolder,
+    setting.tools,
+    days,
+  );
   const steps = kind.steps(script, keys);
   let current: string | undefined;
-  const accepted = new Map([...readAcceptedFindings(recorder.lines), ...setting.accepted]);
+  const accepted = new Map([...readOverriddenChecks(recorder.lines), ...setting.accepted]);
   const run: CeremonyContext & CeremonyEnvironment = {
     ...setting,
     accepted,
@@ -208,7 +217,7 @@ async function execute(
   const look = async (): Promise<readonly PreflightFinding[]> => {
     const own = [
       ...findings,
-      ...warnOfPlaintextPods(setting.cluster.peers),
+      ...warnOfPodsWithoutTls(setting.cluster.peers),
       ...(await kind.preflight(script, setting, keys)),
     ];
     // Once, and before the offers to take over the lock or to cancel an operation.
@@ -249,7 +258,7 @@ async function execute(
     await recorder.append({ event: 'step.done', step: number, id: step.id });
   }
   const rosters = [...(setting.roster === undefined ? [] : [setting.roster]), ...(setting.otherRosters ?? [])];
-  for (const event of findUnlistedCustodians(recorder.lines, rosters)) await recorder.append(event);
+  for (const event of findCustodiansMissingFromScript(recorder.lines, rosters)) await recorder.append(event);
   await recorder.append({
     event: 'ceremony.closed',
     result: 'complete',
@@ -269,14 +278,14 @@ async function preflightRemote(
   if (run.remote === undefined || filterRecordLines(run.events, 'ceremony.resumed').length > 0) return [];
   const {
     confirmProceedWithoutCustodianTokens,
-    checkRemoteCustodians,
+    checkRemoteCustodianPrerequisites,
     CUSTODIAN_TOKENS_FINDING_CODE,
-    downgradeCustodianTokenFailures,
+    convertCustodianTokenFailuresToWarnings,
   } = await import('../remote/preflight.ts');
   const { accepted, confirm, people } = run;
-  const found = await checkRemoteCustodians(run, { kind, script, findings });
+  const found = await checkRemoteCustodianPrerequisites(run, { kind, script, findings });
   if (accepted.has(CUSTODIAN_TOKENS_FINDING_CODE)) return found;
-  const warned = downgradeCustodianTokenFailures(found);
+  const warned = convertCustodianTokenFailuresToWarnings(found);
   if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
   return confirmProceedWithoutCustodianTokens(found, people, confirm);
 }
@@ -312,7 +321,7 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
 
 /** For the operations of this ceremony, as it comes to know their nonces. */
 async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
-  const text = findValuesForAuditHmac(event);
+  const text = extractAuditHmacInput(event);
   // A root-token ceremony without a login records the HMACs with its root token.
   if (text === undefined || isUnauthenticatedCeremony(run)) return;
   const last = run.events.findLast((one) => 'peer' in one);
@@ -324,7 +333,7 @@ function listParticipantEvents(
   script: LoadedCeremonyScript['script'],
   { roster }: CeremonyEnvironment,
 ): readonly RecordEvent[] {
-  return buildParticipantEvents(script, listScriptCustodians(addRosterSshKeys(script, roster)));
+  return buildParticipantEvents(script, listCeremonyScriptCustodians(addRosterSshKeys(script, roster)));
 }
 
 function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): CeremonyOutcome {
@@ -335,7 +344,7 @@ function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): Ceremo
 /** The files that the record speaks of. */
 function outputNames(recorder: CeremonyRecorder): readonly string[] {
   const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
-  return [SCRIPT_FILE, ...new Set(files)];
+  return [CEREMONY_SCRIPT_FILE, ...new Set(files)];
 }
 
 function readShareCounts(script: LoadedCeremonyScript['script']): { shares?: number; threshold?: number } {

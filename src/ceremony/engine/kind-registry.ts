@@ -62,7 +62,7 @@ const KINDS = {
   },
   'restore-share': {
     summary: "restore an MPC node's key share from its backup, with the backup's custodians",
-    load: async () => (await import('../kinds/restore-share.ts')).restoreShareCeremony,
+    load: async () => (await import('../kinds/restore-share.ts')).restoreMpcShareCeremony,
   },
 } as const satisfies Record<string, KindEntry>;
 

@@ -44,27 +44,27 @@ export async function loadCeremonyScript(text: string, file: string): Promise<Lo
 }
 
 /** The OpenPGP keys that the script names, checked; `folder` is the script's. */
-export async function checkScriptPublicKeys(
+export async function checkCeremonyScriptPublicKeys(
   script: BaseCeremonyScript,
   folder: string,
   tools: CeremonyDependencies,
   minimumValidityDays: number,
 ): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
-  const named: PgpKeyReference[] = listScriptCustodians(script).flatMap(({ name, pgp }) =>
+  const named: PgpKeyReference[] = listCeremonyScriptCustodians(script).flatMap(({ name, pgp }) =>
     pgp === undefined ? [] : [{ holder: name, pgp }],
   );
   const root = (script as { 'root-token'?: { pgp: PgpKeyReference['pgp'] } })['root-token'];
   if (root !== undefined) named.push({ holder: 'root token', pgp: root.pgp });
   const { keys, findings } = await loadPgpKeys(named, folder, tools, minimumValidityDays);
-  return { keys, findings: [...findings, ...checkPlaceholderSshKeys(script)] };
+  return { keys, findings: [...findings, ...checkNoPlaceholderSshKeys(script)] };
 }
 
 /** What `ceremony new` writes where people have to put in their own SSH key's fingerprint. */
 const EXAMPLE_SSH = /^SHA256:A{40}/;
 
 /** The fingerprints that a template brought along: left as they are, they would be found when people sign, after the ceremony. */
-export function checkPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
-  const people = [script.administrator, ...listScriptCustodians(script), ...script.witnesses];
+export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
+  const people = [script.administrator, ...listCeremonyScriptCustodians(script), ...script.witnesses];
   const names = people.flatMap((one) =>
     one?.ssh !== undefined && EXAMPLE_SSH.test(one.ssh.fingerprint) ? [one.name] : [],
   );
@@ -80,7 +80,7 @@ export function checkPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFi
 }
 
 /** The custodians of a script whose kind has them. */
-export function listScriptCustodians(script: object): readonly Custodian[] {
+export function listCeremonyScriptCustodians(script: object): readonly Custodian[] {
   return (script as { custodians?: readonly Custodian[] }).custodians ?? [];
 }
 
@@ -89,7 +89,7 @@ export function listScriptCustodians(script: object): readonly Custodian[] {
  * keeps the key that they sign with.
  */
 export function addRosterSshKeys<S extends object>(script: S, roster: Roster | undefined): S {
-  const custodians = listScriptCustodians(script);
+  const custodians = listCeremonyScriptCustodians(script);
   if (custodians.length === 0 || roster === undefined) return script;
   const known = new Map(roster.shares.map(({ holder, ssh }) => [holder, ssh]));
   return {

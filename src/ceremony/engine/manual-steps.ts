@@ -44,7 +44,7 @@ export async function runScriptedManualSteps(
 ): Promise<void> {
   for (const { say, record } of acts) {
     const fields = await performManualStep(run, say, { fields: record });
-    for (const field of record.filter(isObjectionPromptField)) {
+    for (const field of record.filter(isPromptForObjections)) {
       const objection = (fields[field] ?? '').trim();
       if (!NO_OBJECTION.test(objection)) await resolveObjection(run, script, objection);
     }
@@ -52,7 +52,7 @@ export async function runScriptedManualSteps(
 }
 
 /** Whether a field to write down is for objections. */
-export const isObjectionPromptField = (field: string): boolean => /\bobjections?\b/i.test(field);
+export const isPromptForObjections = (field: string): boolean => /\bobjections?\b/i.test(field);
 
 /** How people say that there is none; what is not understood is taken for an objection, and asked about. */
 const NO_OBJECTION =

@@ -8,12 +8,12 @@ import { withFileLock, readLockState } from '../../core/files/file-lock.ts';
  * files an auditor counts.
  * @throws QuorateError `ceremony-locked`; whatever `work` throws.
  */
-export function withRecordLock<T>(folder: string, work: () => Promise<T>): Promise<T> {
+export function withRecordFolderLock<T>(folder: string, work: () => Promise<T>): Promise<T> {
   return withFileLock(getRecordLockPath(folder), { patience: 0, busy }, work);
 }
 
 /** Whether a process of this machine runs the ceremony in `folder`, or the last one that did was killed. */
-export const readRecordLockState = (folder: string): ReturnType<typeof readLockState> =>
+export const readRecordFolderLockState = (folder: string): ReturnType<typeof readLockState> =>
   readLockState(getRecordLockPath(folder));
 
 /** The name is that of all releases, which may run beside this one. */

@@ -30,7 +30,7 @@ export const personNameSchema = v.pipe(
   v.check(isValidPersonName, ({ input }) => describeInvalidName(input)),
 );
 
-export const scriptNamespaceSchema = v.pipe(
+export const ceremonyNamespaceSchema = v.pipe(
   v.string(),
   v.maxLength(400),
   v.regex(
@@ -72,11 +72,11 @@ const participant = v.strictObject(person);
 export const custodianSchema = v.strictObject({ ...person, pgp: v.optional(pgpKeySchema) });
 
 /** Entries of the schema that every kind spreads into its own. */
-export const COMMON_SCRIPT_FIELDS = {
+export const COMMON_CEREMONY_SCRIPT_FIELDS = {
   title: singleLineTextSchema,
   cluster: v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a cluster in quorate.yaml')),
   /** A namespace with a seal of its own, named from the root, in which the ceremony works instead of the cluster. */
-  namespace: v.optional(scriptNamespaceSchema),
+  namespace: v.optional(ceremonyNamespaceSchema),
   place: v.optional(singleLineTextSchema),
   next: v.optional(singleLineTextSchema),
   administrator: v.optional(participant),
@@ -96,7 +96,7 @@ export const COMMON_SCRIPT_FIELDS = {
 export type Custodian = v.InferOutput<typeof custodianSchema>;
 
 export type BaseCeremonyScript = v.InferOutput<
-  v.ObjectSchema<{ readonly ceremony: v.StringSchema<undefined> } & typeof COMMON_SCRIPT_FIELDS, undefined>
+  v.ObjectSchema<{ readonly ceremony: v.StringSchema<undefined> } & typeof COMMON_CEREMONY_SCRIPT_FIELDS, undefined>
 >;
 
 /** `Alice Example` as a file name: `alice-example`. Names that differ only in signs give the same one; scripts refuse that. */

@@ -9,14 +9,14 @@ import { detectKeyRotationKind, runRotationPreflight } from '../rotation/preflig
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
-import { saveRosterWithRecord } from '../roster/save.ts';
+import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { markSharesVerified } from '../roster/roster.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 
-const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_SCRIPT_FIELDS });
+const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_CEREMONY_SCRIPT_FIELDS });
 
 type DrillScript = v.InferOutput<typeof drillScript>;
 
@@ -103,7 +103,10 @@ function rosterStep(): CeremonyStep {
         await run.record({ event: 'note', text: 'this cluster has no roster' });
         return;
       }
-      await saveRosterWithRecord(run, markSharesVerified(roster, readVerifiedCustodians(run) ?? [], run.tools.now()));
+      await saveRosterInRecordFolder(
+        run,
+        markSharesVerified(roster, readVerifiedCustodians(run) ?? [], run.tools.now()),
+      );
     },
   };
 }

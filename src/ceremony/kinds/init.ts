@@ -11,7 +11,11 @@ import { validateParticipants, validateShareCounts } from '../engine/script-sche
 import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { type InitScript, initScriptSchema } from './init/script.ts';
 import { initialiseClusterStep } from './init/initialise.ts';
-import { namespaceWritesStep, validateNamespaceInit, checkLockForNamespaceInit } from './init/namespace.ts';
+import {
+  configureNewNamespaceStep,
+  validateNamespaceInit,
+  checkCeremonyLockBeforeNamespaceInit,
+} from './init/namespace.ts';
 import { verifyIssuedSharesStep } from './init/verify-shares.ts';
 import { validateRemoteCustodians, warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
 import { writeInitialRosterStep } from './init/roster.ts';
@@ -21,7 +25,7 @@ import {
   verifyAuditDeviceStep,
   revokeRootTokenStep,
   verifyBreakGlassStep,
-  initialWritesStep,
+  configureNewClusterStep,
 } from './init/bootstrap-steps.ts';
 import { unsealNewClusterStep } from './init/unseal.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
@@ -174,7 +178,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
       ...checkAuditDevice(script, surveys),
       ...warnIfCustodianTokenRoleMissing(script, run),
       ...(await checkNestedSeals(script, signal, enter)),
-      ...(script.namespace === undefined ? [] : await checkLockForNamespaceInit(run)),
+      ...(script.namespace === undefined ? [] : await checkCeremonyLockBeforeNamespaceInit(run)),
     ];
   },
 
@@ -188,14 +192,14 @@ export const initCeremony: CeremonyKind<InitScript> = {
       writeInitialRosterStep(script),
     ];
     if (script.namespace !== undefined) {
-      const locked = [...made, namespaceWritesStep(script)].map((step) => withLockReleaseOnError(step));
+      const locked = [...made, configureNewNamespaceStep(script)].map((step) => withLockReleaseOnError(step));
       return [acquireLockStep, ...locked, releaseLockStep];
     }
     const root = new RootTokenSession(script);
     const known = new CachedCeremonyPassword();
     return [
       ...made,
-      initialWritesStep(script, root, known),
+      configureNewClusterStep(script, root, known),
       verifyAuditDeviceStep(script, root),
       verifyBreakGlassStep(script, root, known),
       revokeRootTokenStep(script, root, known),

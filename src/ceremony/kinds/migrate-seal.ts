@@ -3,7 +3,7 @@ import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
-import { saveRosterWithRecord } from '../roster/save.ts';
+import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
@@ -14,7 +14,7 @@ import {
   type MigrateSealScript,
   migrateSealScriptSchema,
   SHAMIR_SEAL_TYPE,
-  getShareTypeForSeal,
+  getUnsealOrRecoveryShareType,
 } from './migrate-seal/script.ts';
 import { REMOTE_MIGRATION_UNSUPPORTED } from './migrate-seal/migrate-peer.ts';
 import {
@@ -143,7 +143,7 @@ function oldVaultFinding(version: string): PreflightFinding {
 }
 
 function retireStep(script: MigrateSealScript): CeremonyStep {
-  const shares = getShareTypeForSeal(script.to);
+  const shares = getUnsealOrRecoveryShareType(script.to);
   return {
     id: 'retire',
     title: `verify that existing data is readable and the peers form one cluster; mark the roster as ${shares} shares`,
@@ -172,7 +172,7 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
       for (const text of notes(script)) await recordAndShowNote(run, text);
       const { roster } = run;
       if (roster === undefined) return;
-      await saveRosterWithRecord(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
+      await saveRosterInRecordFolder(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
     },
   };
 }

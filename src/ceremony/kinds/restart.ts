@@ -1,11 +1,11 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { waitForReplication } from '../cluster/raft-quorum-checks.ts';
-import { isFindingAccepted } from '../preflight/findings.ts';
+import { isFailedCheckOverridden } from '../preflight/findings.ts';
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { takeCeremonySnapshot } from '../rotation/pre-rotation-snapshot.ts';
-import { VOTERS_CHECK_CODE } from '../rotation/raft-voters.ts';
+import { RAFT_VOTERS_CHECK_CODE } from '../rotation/raft-voters.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { runRestartPreflight } from './restart/preflight.ts';
@@ -84,7 +84,7 @@ const confirmStep: CeremonyStep = {
   done: () => false,
   async run(run) {
     const peers = run.cluster.peers.filter(
-      (peer) => isPeerRestarted(run, peer) || !isFindingAccepted(run, VOTERS_CHECK_CODE),
+      (peer) => isPeerRestarted(run, peer) || !isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE),
     );
     const { behind } = await waitForReplication(run, peers);
     await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);

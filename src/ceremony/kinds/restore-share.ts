@@ -17,17 +17,17 @@ import type {
   PreflightContext,
   CeremonyContext,
   CeremonyStep,
-  WalletNode,
+  MpcWalletNode,
 } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-passphrase-pieces.ts';
-import { type RestoreShareScript, restoreShareScriptSchema } from './restore-share/script.ts';
+import { type RestoreMpcShareScript, restoreMpcShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */
-export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
+export const restoreMpcShareCeremony: CeremonyKind<RestoreMpcShareScript> = {
   name: 'restore-share',
-  schema: restoreShareScriptSchema,
+  schema: restoreMpcShareScriptSchema,
   faults: (script) => [
     ...validateParticipants(script),
     ...(script.namespace === undefined
@@ -44,10 +44,10 @@ export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
 const OPENED = 'backup-opened';
 const READ_BACK = 'share-read-back';
 
-type RestoreTarget = ShareBackupSource & WalletNode & BackupRestoreState & { readonly shares: Uint8Array };
+type RestoreTarget = ShareBackupSource & MpcWalletNode & BackupRestoreState & { readonly shares: Uint8Array };
 
 /** Verifies the backup, and compares it with the node. It is repeated in every step, because a ceremony can be resumed. */
-async function inspect(script: RestoreShareScript, run: PreflightContext): Promise<RestoreTarget> {
+async function inspect(script: RestoreMpcShareScript, run: PreflightContext): Promise<RestoreTarget> {
   if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony must run on the MPC node itself');
   const folder = resolve(run.scriptFolder, script.backup);
   const signed = await readBackupManifest(folder);
@@ -63,7 +63,7 @@ async function inspect(script: RestoreShareScript, run: PreflightContext): Promi
   };
 }
 
-async function preflight(script: RestoreShareScript, run: PreflightContext): Promise<PreflightFinding[]> {
+async function preflight(script: RestoreMpcShareScript, run: PreflightContext): Promise<PreflightFinding[]> {
   const subject = await inspect(script, run);
   const { header, threshold, custodians, created } = subject.signed.manifest;
   const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
@@ -96,7 +96,7 @@ async function preflight(script: RestoreShareScript, run: PreflightContext): Pro
 }
 
 function epochFindings(
-  script: RestoreShareScript,
+  script: RestoreMpcShareScript,
   { signed, committed, isInStore, isPresent }: RestoreTarget,
 ): PreflightFinding[] {
   const { epoch } = signed.manifest.header;
@@ -147,7 +147,7 @@ function epochFindings(
 }
 
 /** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
-function openStep(script: RestoreShareScript): CeremonyStep {
+function openStep(script: RestoreMpcShareScript): CeremonyStep {
   const end = script.trial
     ? 'checked'
     : script['go-back']
@@ -187,7 +187,7 @@ async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, sal
   run.people.say(`  ${finding}`);
 }
 
-function readBackStep(script: RestoreShareScript): CeremonyStep {
+function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
   return {
     id: 'read-back',
     title: 'read the key share back from the KV store, and decrypt it as the MPC node does at boot',

@@ -1,17 +1,17 @@
 import { formatUtcMinute } from '../../core/text-layout.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
-import { isFindingAccepted, preflightFailedError } from '../preflight/findings.ts';
+import { isFailedCheckOverridden, preflightFailedError } from '../preflight/findings.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { readCeremonyLock, releaseCeremonyLock } from '../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../quorum/in-memory-shares.ts';
-import { filterRecordLines, getOpeningEvent } from '../record/events.ts';
+import { filterRecordLines, getCeremonyOpenedEvent } from '../record/events.ts';
 import { validateSnapshotScript } from '../engine/script-schema.ts';
 import {
   chooseSnapshot,
   type ChosenSnapshot,
   recordChosenSnapshot,
-  getRecordedSnapshotFacts,
+  getRecordedSnapshotDetails,
   reloadChosenSnapshot,
 } from '../snapshot/choose-snapshot.ts';
 import { rostersHaveCommonShare } from '../snapshot/find-matching-roster.ts';
@@ -137,7 +137,7 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
   }
   const isProved = areSnapshotSharesVerified(run);
   if (run.roster === undefined || rostersHaveCommonShare(roster, run.roster)) {
-    return isProved || getRecordedSnapshotFacts(run)?.['current keys'] === true
+    return isProved || getRecordedSnapshotDetails(run)?.['current keys'] === true
       ? []
       : [`No share was tested against the snapshot. ${drill}`];
   }
@@ -149,7 +149,7 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
 async function assertOldClusterOff(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
   const { snapshot } = await reloadChosenSnapshot(run, script);
   const finding = await checkOldClusterStopped(snapshot, run.cluster, await fetchClusterStatus(run, SURVEY_TIMEOUT_MS));
-  if (isErrorFinding(finding) && !isFindingAccepted(run, finding.code)) throw preflightFailedError([finding]);
+  if (isErrorFinding(finding) && !isFailedCheckOverridden(run, finding.code)) throw preflightFailedError([finding]);
 }
 
 async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): Promise<readonly string[]> {
@@ -173,7 +173,7 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
 async function releaseReturnedLock(run: CeremonyContext, session: PeerSession): Promise<void> {
   const state = await readCeremonyLock(session);
   const time = await readCeremonyLockTimestamp(session);
-  if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(getOpeningEvent(run.events).time))) return;
+  if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(getCeremonyOpenedEvent(run.events).time))) return;
   if (await releaseCeremonyLock(session, state.holder)) {
     await recordAndShowNote(
       run,

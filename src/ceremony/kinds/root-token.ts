@@ -27,9 +27,9 @@ import { revokeUnexpectedRootTokens, revokeRootToken, revokeOrphanedRootTokens }
 import { cancelLeftoverRootGeneration, generateRootToken } from '../root-generation/generate.ts';
 import { reportStaleRootGenerations } from '../root-generation/stale-attempts.ts';
 import {
-  getBaselineRootAccessors,
+  getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
-  recordRootTokenBaseline,
+  recordPreexistingRootTokens,
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
   listRootTokens,
@@ -39,14 +39,14 @@ import {
   explainDisablingUnauthenticatedAccess,
   isUnauthenticatedCeremony,
 } from '../root-generation/unauthenticated.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
-import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../preflight/findings.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
 import { comparePlanWithServer, planMismatchError } from './root-token/compare-plan-with-server.ts';
 import {
   generateRootAndApplyPlan,
-  isUnauthenticatedCeremonyComplete,
+  isUnauthenticatedRootGenerationDone,
   recordServerTime,
   withUnauthenticatedSession,
 } from './root-token/unauthenticated.ts';
@@ -54,7 +54,7 @@ import { isErrorFinding } from '../../core/finding.ts';
 
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   /** All that is done with the token. */
   'plan': rootTokenPlanSchema,
   /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
@@ -144,7 +144,7 @@ function countStep(): CeremonyStep {
     id: 'count',
     title: 'count the existing root tokens by their accessors',
     who: 'administrator',
-    done: (run) => getBaselineRootAccessors(run) !== undefined,
+    done: (run) => getPreexistingRootTokenAccessors(run) !== undefined,
     async run(run) {
       if (wasFinalGenerateRootShareSubmitted(run)) {
         const text = 'skipped counting the existing root tokens: this ceremony may already have generated one';
@@ -152,12 +152,12 @@ function countStep(): CeremonyStep {
         return;
       }
       try {
-        await recordRootTokenBaseline(
+        await recordPreexistingRootTokens(
           run,
           await withActivePeerSession(run, (session) => listRootTokens(session, run.signal)),
         );
       } catch (error) {
-        if (!isQuorateError(error, 'denied') || !isFindingAccepted(run, ROOT_TOKENS_CHECK_CODE)) throw error;
+        if (!isQuorateError(error, 'denied') || !isFailedCheckOverridden(run, ROOT_TOKENS_CHECK_CODE)) throw error;
         await run.record({
           event: 'note',
           text: 'root tokens are not counted: the token is not permitted to list them (overridden with --accept)',
@@ -179,7 +179,7 @@ function planStep(script: RootTokenScript): CeremonyStep {
       const mismatch = await withActivePeerSession(asking, (session) =>
         comparePlanWithServer(run, session, script.plan),
       );
-      if (mismatch !== undefined && !isFindingAccepted(run, 'plan')) throw planMismatchError(mismatch);
+      if (mismatch !== undefined && !isFailedCheckOverridden(run, 'plan')) throw planMismatchError(mismatch);
     },
   };
 }
@@ -196,7 +196,7 @@ function useStep(script: RootTokenScript): CeremonyStep {
 }
 
 const isSettled = (run: CeremonyContext): boolean =>
-  isUnauthenticatedCeremony(run) ? isUnauthenticatedCeremonyComplete(run) : !mayHaveUnrevokedRootToken(run);
+  isUnauthenticatedCeremony(run) ? isUnauthenticatedRootGenerationDone(run) : !mayHaveUnrevokedRootToken(run);
 
 async function usePlan(
   run: CeremonyContext,
@@ -254,7 +254,7 @@ function compareStep(): CeremonyStep {
         // One of this ceremony may be on a peer that led, stopped leading, and leads again.
         const left = await readRootGenerationStatus(session);
         if (left.started) await cancelLeftoverRootGeneration(run, session, left);
-        const before = getBaselineRootAccessors(run);
+        const before = getPreexistingRootTokenAccessors(run);
         await recordRootTokenCount(
           run,
           before && { before: before.size, left: await revokeUnexpectedRootTokens(run, session, before) },

@@ -13,12 +13,12 @@ import {
 } from '../preflight/common-checks.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { pollUntil } from '../../core/retry.ts';
 
-const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON_SCRIPT_FIELDS });
+const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON_CEREMONY_SCRIPT_FIELDS });
 
 type RotateKeyringScript = v.InferOutput<typeof rotateKeyringScript>;
 

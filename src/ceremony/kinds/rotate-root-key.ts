@@ -3,7 +3,11 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { CeremonyKind } from '../engine/ceremony-kind.ts';
 import { createAutoUnsealRotationSteps } from '../rotation/auto-unseal-root-key.ts';
 import { checkNamespaceRotationSafety } from '../rotation/namespace-rotation.ts';
-import { runShareRotationPreflight, checkQuorumHasSshKeys, runRotationPreflight } from '../rotation/preflight.ts';
+import {
+  runShareRotationPreflight,
+  checkEnoughCustodiansHaveSshKeys,
+  runRotationPreflight,
+} from '../rotation/preflight.ts';
 import {
   createRotationPlan,
   ROTATION_SCRIPT_FIELDS,
@@ -51,7 +55,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
     const issuing = issuingScript(script);
     if (issuing === undefined) {
       const findings = await runRotationPreflight(run, { purpose, takesEffect: true, shares: 'rotate-recovery-key' });
-      return [...findings, ...checkQuorumHasSshKeys(run)];
+      return [...findings, ...checkEnoughCustodiansHaveSshKeys(run)];
     }
     return [...(await runShareRotationPreflight(run, issuing, purpose)), ...(await checkNamespaceRotationSafety(run))];
   },

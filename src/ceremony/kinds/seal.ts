@@ -10,15 +10,15 @@ import { withActivePeerSession } from '../cluster/active-node.ts';
 import { collectSharesLocally } from '../quorum/collect-shares-locally.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
 import { assertAutoUnsealWorks } from './seal/auto-unseal.ts';
-import { countStandbysToStop, logInToAllPeers, sealAllPeers } from './seal/seal-all.ts';
+import { countStandbysThatCannotBeSealed, logInToAllPeers, sealAllPeers } from './seal/seal-all.ts';
 
 const sealScript = v.strictObject({
   'ceremony': v.literal('seal'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   /** Seals although nobody has shown that they can unseal again, after a typed confirmation that the record keeps. */
   'without-quorum': v.optional(v.boolean(), false),
 });
@@ -45,7 +45,7 @@ export const sealCeremony: CeremonyKind<SealScript> = {
         message: `${surveys.length - mute.length} of ${surveys.length} peers are reachable`,
         ...(mute.length < surveys.length ? {} : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
-      ...byHandNotice(countStandbysToStop(surveys)),
+      ...byHandNotice(countStandbysThatCannotBeSealed(surveys)),
       ...(await runAuthenticatedChecks(answering(run, surveys), surveys)),
     ];
   },

@@ -2,10 +2,14 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { selectUnreachableHint, checkClockSkew, checkSameVersion } from '../preflight/common-checks.ts';
+import { chooseUnreachablePeerHint, checkClockSkew, checkSameVersion } from '../preflight/common-checks.ts';
 import { countShares } from '../roster/schema.ts';
-import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } from '../engine/script-schema.ts';
-import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
+import {
+  COMMON_CEREMONY_SCRIPT_FIELDS,
+  ceremonyNamespaceSchema,
+  validateParticipants,
+} from '../engine/script-schema.ts';
+import { formatUninitialisedPeerHint, formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-peers.ts';
@@ -17,8 +21,8 @@ import {
 } from '../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
-import { joinEmptyPodsToRaft } from './init/raft-join-pods.ts';
-import { announceAutoUnseal, autoUnsealFailedError } from './unseal/auto-unseal.ts';
+import { joinUninitialisedPodsToRaft } from './init/raft-join-pods.ts';
+import { printAutoUnsealNotice, autoUnsealFailedError } from './unseal/auto-unseal.ts';
 import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
@@ -26,11 +30,11 @@ import { isErrorFinding } from '../../core/finding.ts';
 
 const unsealScript = v.strictObject({
   'ceremony': v.literal('unseal'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   /** Only these peers, by name; all of the cluster's when left out. */
   'peers': v.optional(v.pipe(v.array(v.string()), v.minLength(1))),
   /** After the cluster these namespaces, parents first; those that quorate.yaml names when left out. */
-  'namespaces': v.optional(v.array(scriptNamespaceSchema)),
+  'namespaces': v.optional(v.array(ceremonyNamespaceSchema)),
   /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
   'unlisted-share': v.optional(v.boolean(), false),
 });
@@ -72,7 +76,7 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
             code: 'reachable',
             severity: 'error',
             message: why,
-            fix: selectUnreachableHint(mute, 'Start the servers, or correct their addresses, CA or pins.'),
+            fix: chooseUnreachablePeerHint(mute, 'Start the servers, or correct their addresses, CA or pins.'),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
       ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(noted),
@@ -107,7 +111,8 @@ function collectStep(script: UnsealScript): CeremonyStep {
     },
     async run(run) {
       const peers = selectPeers(script, run.cluster.peers);
-      for (const { message } of (await joinEmptyPodsToRaft(run, peers)).failures) run.people.say(`  ${message}`);
+      for (const { message } of (await joinUninitialisedPodsToRaft(run, peers)).failures)
+        run.people.say(`  ${message}`);
       const left = await openPeers(run, peers, script);
       // Where no peer is open nobody can ask for a namespace.
       const inner = left.length < peers.length ? innerNamespaces(script, run) : [];
@@ -144,7 +149,7 @@ async function openPeers(
     return why === undefined ? [] : [{ peer, why, otherShares: true }];
   });
   const auto = sealed.filter(({ seal }) => seal.type !== 'shamir');
-  if (auto.length > 0) announceAutoUnseal(run, auto);
+  if (auto.length > 0) printAutoUnsealNotice(run, auto);
   const left = await unsealPeers(
     run,
     sealed.filter(({ seal }) => wants(seal) === undefined),
@@ -212,7 +217,7 @@ async function assertInitialised(run: CeremonyContext, surveys: readonly PeerSta
 
 /** What a server without data needs before shares are of use to it. */
 function joinFirst(empty: readonly PeerStatus[]): string {
-  return empty.length === 0 ? '' : `${formatEmptyPeerHint(empty.map(({ peer }) => peer.name))} `;
+  return empty.length === 0 ? '' : `${formatUninitialisedPeerHint(empty.map(({ peer }) => peer.name))} `;
 }
 
 /** @throws QuorateError `not-ready` (a seal migration), `cluster-mismatch` (two flavours). */

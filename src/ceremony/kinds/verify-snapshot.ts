@@ -4,11 +4,15 @@ import { parseHcl } from '../../core/documents/hcl.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../preflight/findings.ts';
+import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
 import type { CeremonyKind, PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
 import { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, validateSnapshotScript } from '../engine/script-schema.ts';
+import {
+  COMMON_CEREMONY_SCRIPT_FIELDS,
+  scriptFilePathSchema,
+  validateSnapshotScript,
+} from '../engine/script-schema.ts';
 import {
   chooseSnapshot,
   describeChosenSnapshot,
@@ -18,12 +22,12 @@ import {
 } from '../snapshot/choose-snapshot.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';
-import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
+import { checkCanStartTemporaryServer, withSnapshotOnTemporaryServer } from '../snapshot/recovery-mode.ts';
 import { getSnapshotShareSet } from '../snapshot/collect-snapshot-shares.ts';
 
 const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   ...SNAPSHOT_SCRIPT_FIELDS,
   /** Default: the server that wrote the snapshot. */
   'server': v.optional(v.picklist(['openbao', 'vault'])),
@@ -55,7 +59,7 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
     await assertSealConfig(run, script, snapshot);
     return [
       passedCheck('snapshot', describeChosenSnapshot(choice)),
-      await checkTemporaryServer(run, script.server ?? snapshot.flavour),
+      await checkCanStartTemporaryServer(run, script.server ?? snapshot.flavour),
       ...checkNamespaces(snapshot),
     ];
   },
@@ -133,7 +137,7 @@ async function openAndRead(run: CeremonyContext, script: VerifySnapshotScript): 
     held,
   };
   try {
-    const result = await withOpenSnapshot(run, request, (session) => {
+    const result = await withSnapshotOnTemporaryServer(run, request, (session) => {
       held.wipe();
       return run.people.progress('decrypting every entry', (update) =>
         decryptEverySnapshotEntry(session, snapshot.path, run.signal, (done) => {
@@ -153,7 +157,7 @@ async function recordResult(
   result: SnapshotDecryptionResult,
 ): Promise<void> {
   const { failures, ...counts } = result;
-  const unread = counts.failed + (isFindingAccepted(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
+  const unread = counts.failed + (isFailedCheckOverridden(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
   const ok = unread === 0 && counts.decrypted > 0;
   const sealed = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
   const finding = ok

@@ -60,7 +60,7 @@ export interface RestartCommand {
 }
 
 /** An instruction to an operator, for a program that carries it out on a temporary cluster. */
-export type OperatorTask =
+export type ServerOperatorInstruction =
   | { readonly action: 'restart'; readonly peer: string; readonly command?: RestartCommand }
   | { readonly action: 'stop' | 'start-empty'; readonly peer: string }
   /** A restart with the new seal's stanza, and with `both` the old seal's too. */
@@ -71,7 +71,7 @@ export type OperatorTask =
 export interface ManualStep {
   readonly say: string;
   readonly fields: readonly string[];
-  readonly task?: OperatorTask | undefined;
+  readonly task?: ServerOperatorInstruction | undefined;
 }
 
 /**

@@ -37,7 +37,10 @@ export function findUnrecordedParticipants(
  * The custodians who gave a share and whom no script named, so that they can sign what they took part in. Their keys
  * are those that a roster has beside that very share.
  */
-export function findUnlistedCustodians(lines: readonly RecordEvent[], rosters: readonly Roster[]): RecordEvent[] {
+export function findCustodiansMissingFromScript(
+  lines: readonly RecordEvent[],
+  rosters: readonly Roster[],
+): RecordEvent[] {
   const named = listParticipantNames(lines);
   const entries = rosters.flatMap(({ shares }) => shares);
   const found = new Map<string, RecordEvent>();

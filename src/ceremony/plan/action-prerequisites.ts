@@ -2,7 +2,7 @@ import { apiCall } from '../../vault/api/commands.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
-import { isNoRouteResponse } from '../../vault/responses/errors.ts';
+import { isUnmountedPathResponse } from '../../vault/responses/errors.ts';
 
 /** Where an auth method or a secrets engine is enabled, read or tuned, and what is mounted there. */
 interface MountPath {
@@ -44,7 +44,7 @@ export async function findMissingPlanPrerequisite(
     return 'namespaces need OpenBao, or HashiCorp Vault Enterprise';
   }
   const help = await fetchPathHelp(session, one.path);
-  if (isNoRouteResponse(help)) {
+  if (isUnmountedPathResponse(help)) {
     // What is not there is deleted already.
     if (one.action === 'delete') return undefined;
     const [first = '', second = ''] = one.path.split('/');
@@ -68,7 +68,7 @@ async function lacksMount(
   });
   const isThere =
     last === undefined || last.action === 'read'
-      ? !isNoRouteResponse(await fetchPathHelp(session, at))
+      ? !isUnmountedPathResponse(await fetchPathHelp(session, at))
       : last.action === 'write';
   const what = kind === 'auth' ? 'auth method' : 'secrets engine';
   if (one.action === 'write' && !tunes) return isThere ? undefined : lacksType(session, kind, one.data['type']);

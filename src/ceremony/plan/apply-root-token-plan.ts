@@ -1,7 +1,7 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { applyScriptApiWrites, flattenMountConfig } from './script-api-writes.ts';
+import { applyCeremonyScriptApiWrites, flattenMountConfig } from './script-api-writes.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff-against-server.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
@@ -36,7 +36,7 @@ export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, in
 async function act(run: CeremonyContext, session: PeerSession, one: RootTokenPlanAction, title: string): Promise<void> {
   switch (one.action) {
     case 'write':
-      await applyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);
+      await applyCeremonyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);
       return;
     case 'delete':
       await remove(run, session, one.path);

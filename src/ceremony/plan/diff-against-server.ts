@@ -1,4 +1,4 @@
-import { diffLines, matchesServerField } from '../../core/documents/diff.ts';
+import { diffLines, writtenFieldMatchesVault } from '../../core/documents/diff.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { flattenMountConfig, readBackApiPath } from './script-api-writes.ts';
@@ -63,7 +63,7 @@ function contradiction(one: RootTokenPlanAction, there: PathState): string | und
   const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
   if (!enables || there.kind !== 'there') return undefined;
   const different = Object.entries(one.data).flatMap(([key, value]) =>
-    key in there.fields && !matchesServerField(key, value, there.fields) ? [key] : [],
+    key in there.fields && !writtenFieldMatchesVault(key, value, there.fields) ? [key] : [],
   );
   return different.length === 0
     ? undefined
@@ -75,7 +75,9 @@ export function hasExpectedFields(
   expected: Readonly<Record<string, unknown>>,
   fields: Readonly<Record<string, unknown>>,
 ): boolean {
-  return Object.entries(expected).every(([key, value]) => key in fields && matchesServerField(key, value, fields));
+  return Object.entries(expected).every(
+    ([key, value]) => key in fields && writtenFieldMatchesVault(key, value, fields),
+  );
 }
 
 async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
@@ -103,7 +105,9 @@ function describe(one: RootTokenPlanAction, there: PathState): readonly string[]
     const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
     return [there.kind === 'absent' ? 'new' : state, ...capped(all)];
   }
-  const different = Object.entries(one.data).filter(([key, value]) => !matchesServerField(key, value, there.fields));
+  const different = Object.entries(one.data).filter(
+    ([key, value]) => !writtenFieldMatchesVault(key, value, there.fields),
+  );
   if (different.length === 0) return ['no change'];
   const may = showsValues(one.path);
   return [

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { matchesServerField } from '../../core/documents/diff.ts';
+import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
@@ -33,7 +33,7 @@ export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
  * @throws QuorateError `server-error`, `denied`; `server-response` when what is read back is not what was written;
  *   `outcome-unknown` when it is still what was there before.
  */
-export async function applyScriptApiWrites(
+export async function applyCeremonyScriptApiWrites(
   run: CeremonyContext,
   session: PeerSession,
   writes: readonly ApiWrite[],
@@ -106,7 +106,9 @@ async function findDifferingFields(
   const there = flattenMountConfig(found);
   const comparable = Object.entries(data).filter(([key]) => key in there);
   if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
-  const different = comparable.filter(([key, value]) => !matchesServerField(key, value, there)).map(([key]) => key);
+  const different = comparable
+    .filter(([key, value]) => !writtenFieldMatchesVault(key, value, there))
+    .map(([key]) => key);
   return different.length === 0 ? 'none' : different.join(', ');
 }
 

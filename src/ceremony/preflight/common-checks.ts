@@ -24,18 +24,18 @@ export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFi
     ...(nobodyProved ? { error: 'server-identity' as const } : {}),
     severity: 'error',
     message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no response'}`,
-    fix: selectUnreachableHint([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
+    fix: chooseUnreachablePeerHint([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
   }));
 }
 
 /** States that the user has accepted pods without TLS. */
-export function warnOfPlaintextPods(peers: readonly Peer[]): PreflightFinding[] {
+export function warnOfPodsWithoutTls(peers: readonly Peer[]): PreflightFinding[] {
   const isPlaintext = peers.some(({ address, settings }) => settings.pod !== undefined && address.startsWith('http:'));
   return isPlaintext ? [preflightNotice('plaintext', POD_PLAINTEXT_NOTICE)] : [];
 }
 
 /** Prefers the hint of a TLS error, or of an error that involves a proxy or kubectl: the peer may well be running then. */
-export function selectUnreachableHint(surveys: readonly PeerStatus[], otherwise: string): string {
+export function chooseUnreachablePeerHint(surveys: readonly PeerStatus[], otherwise: string): string {
   const specific = surveys.find(
     ({ fault, peer: { settings } }) =>
       fault?.code === 'server-identity' ||

@@ -6,14 +6,14 @@ import { type Finding as CheckFinding, isErrorFinding } from '../../core/finding
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** What was accepted so far, by the record of all sessions: resuming does not ask for it again. */
-export function readAcceptedFindings(lines: readonly RecordLine[]): ReadonlyMap<string, string> {
+export function readOverriddenChecks(lines: readonly RecordLine[]): ReadonlyMap<string, string> {
   return new Map(
     lines.flatMap((one) => (one.event === 'check' && one.accepted !== undefined ? [[one.code, one.accepted]] : [])),
   );
 }
 
 /** Whether this finding failed, and was accepted with a reason that the record keeps. */
-export function isFindingAccepted({ events }: { readonly events: readonly RecordLine[] }, code: string): boolean {
+export function isFailedCheckOverridden({ events }: { readonly events: readonly RecordLine[] }, code: string): boolean {
   return findRecordedChecks(events, code).some(({ ok, accepted }) => !ok && accepted !== undefined);
 }
 
@@ -48,7 +48,7 @@ function formatFinding({ code, message, fix }: PreflightFinding): string {
 }
 
 /** Findings as the faults of an error, each with its mend. */
-export const toErrorDetails = (unfit: readonly PreflightFinding[]): readonly DocumentIssue[] =>
+export const findingsToErrorDetails = (unfit: readonly PreflightFinding[]): readonly DocumentIssue[] =>
   unfit.map((one) => ({ message: formatFinding(one) }));
 
 /** The error for findings that stop a ceremony. */
@@ -57,7 +57,7 @@ export function preflightFailedError(unfit: readonly PreflightFinding[]): Quorat
     unfit.find(({ error }) => error !== undefined)?.error ?? 'preflight-failed',
     `${formatCount(unfit.length, 'check', 'checks')} failed; nothing was changed`,
     {
-      faults: toErrorDetails(unfit),
+      faults: findingsToErrorDetails(unfit),
       hint: 'Fix these problems and try again. In an emergency, start again with --accept CODE --reason TEXT; the reason is recorded.',
     },
   );

@@ -1,7 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
-import { isValidRecordAddressOrPath } from '../record/events.ts';
+import { isAddressOrPathSafeToRecord } from '../record/events.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import type { BaseCeremonyScript } from '../engine/script-schema.ts';
 
@@ -19,11 +19,11 @@ export function assertNoSecretsInRecordedSettings(
   for (const [index, { name, address }] of setting.cluster.peers.entries()) {
     const peer = `of the cluster's peer ${index + 1}`;
     if (mayContainSecret(name)) throw refused(`the name ${peer}`);
-    if (!isValidRecordAddressOrPath(address)) throw refused(`the address ${peer}`);
+    if (!isAddressOrPathSafeToRecord(address)) throw refused(`the address ${peer}`);
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
   const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
-  if (!isValidRecordAddressOrPath(join(place, 'snapshot')))
+  if (!isAddressOrPathSafeToRecord(join(place, 'snapshot')))
     throw refused('the path of the records or snapshots folder');
 }
 

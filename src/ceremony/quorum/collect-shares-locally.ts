@@ -1,7 +1,7 @@
 import { promptForShare, type SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { countShares } from '../roster/schema.ts';
-import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
+import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
  * Asks people in the room for shares that no server gets: each is checked against the roster.
@@ -17,14 +17,14 @@ export async function collectSharesLocally(
   const holders = new Map<string, string>();
   while (holders.size < needed) {
     const given = await promptForShare(
-      withShareSetPrompts(run, set),
+      createContextPromptingForShares(run, set),
       {
         needed,
         given: holders.size,
         ...(set.roster === undefined ? {} : { shares: countShares(set.roster) }),
         present: [...holders.values()],
         peers: [],
-        single: isSingleShareSet(set, needed),
+        single: hasOnlyOneKeyShare(set, needed),
         taken: new Set(holders.keys()),
       },
       // Never unlisted: it would prove nothing.

@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
-import { mayCountTowardThreshold, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
+import { mayShareCountTowardThreshold, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
 import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
@@ -34,7 +34,7 @@ export async function collectSharesRemotely(
       const now = await operation.status(run.signal);
       if (now.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
       const over = now.state !== 'collecting';
-      const given = held.filter(mayCountTowardThreshold).length;
+      const given = held.filter(mayShareCountTowardThreshold).length;
       // Whether an unclear share was one of those that count nobody can tell: somebody else may have been the last.
       const wanting = over && awaits !== undefined && held.every((one) => one[awaits] === undefined);
       const more = wanting ? Math.min(given + 1, set.roster?.shares.length ?? 0) : 0;

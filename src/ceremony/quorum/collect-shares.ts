@@ -19,8 +19,8 @@ import {
 } from './share-collection-options.ts';
 import { listAcceptedShares } from './started-key-operations.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
-import type { QuorumOperation, QuorumStatus } from './quorum-operation-types.ts';
-import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
+import type { QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
+import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
  * Collects shares until the operation has enough. Each is checked against the set's roster first and given once; what
@@ -52,14 +52,14 @@ export async function collectShares(
     if (before.state === 'complete') return { kind: 'complete', made: {}, givers: present };
     const { progress, required } = before;
     const given = await promptForShare(
-      withShareSetPrompts(run, set),
+      createContextPromptingForShares(run, set),
       {
         needed: required,
         given: progress,
         ...(roster === undefined ? {} : { shares: countShares(roster) }),
         present,
         peers: [{ name: peer, status: formatShareProgress(progress, required) }],
-        single: isSingleShareSet(set, required),
+        single: hasOnlyOneKeyShare(set, required),
         taken: new Set(counted.keys()),
       },
       { unlistedShare: options.unlistedShare ?? false, dead, roster },
@@ -117,7 +117,7 @@ export async function collectShares(
 function countedShares(
   { events }: CeremonyContext,
   { knowsShares, peer }: QuorumOperation,
-  { nonce, progress }: QuorumStatus,
+  { nonce, progress }: ShareSubmissionProgress,
 ): ReadonlyMap<string, ShareRosterMatch> | undefined {
   if (progress === 0) return new Map();
   if (knowsShares) {

@@ -18,7 +18,7 @@ export interface QuorumOperation {
    * What decides, whatever an answer said.
    * @throws QuorateError `leader-changed` where the peer does not lead any more, or was elected anew.
    */
-  status(signal?: AbortSignal): Promise<QuorumStatus>;
+  status(signal?: AbortSignal): Promise<ShareSubmissionProgress>;
   /**
    * Gives one share, once. It is never cut short by a signal, because it could have been counted.
    * @throws QuorateError `denied`: then nothing was counted.
@@ -28,7 +28,7 @@ export interface QuorumOperation {
   cancel(nonce: string): Promise<void>;
 }
 
-export interface QuorumStatus {
+export interface ShareSubmissionProgress {
   /**
    * `complete`: it had all its shares. `opening`: it seems so, and is not done yet. `gone`: it was cancelled, or lost
    * with a restart, or has vanished at its end.

@@ -9,7 +9,7 @@ import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 import { fetchKeyOperationStatus, type KeyOperationStatus, parseShareResponse } from './key-operation-responses.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './quorum-operation-types.ts';
+import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
 
 export type KeyOperationKind = Extract<
   ProductSpecificEndpointName,
@@ -67,7 +67,7 @@ export class ServerKeyOperation implements QuorumOperation {
     return new ServerKeyOperation(session, readPath('readRootAttempt', at), give, { ...options, vanishes: true });
   }
 
-  async status(signal: AbortSignal = new AbortController().signal): Promise<QuorumStatus> {
+  async status(signal: AbortSignal = new AbortController().signal): Promise<ShareSubmissionProgress> {
     await this.#options.leadership?.check({ signal });
     const found = await fetchKeyOperationStatus(this.#session, this.#path);
     const { nonce: own = found?.nonce ?? '' } = this.#options;

@@ -18,12 +18,15 @@ export function getCurrentShareSet(run: Pick<CeremonyContext, 'roster'>, name: s
   return run.roster === undefined ? { name } : { name, roster: run.roster };
 }
 
-export function isSingleShareSet({ roster }: ShareSet, required: number): boolean {
+export function hasOnlyOneKeyShare({ roster }: ShareSet, required: number): boolean {
   return roster === undefined ? required === 1 : countShares(roster) === 1;
 }
 
 /** A run whose people are asked for the shares of this set. */
-export function withShareSetPrompts(run: CeremonyContext, { name, isNew, roster }: ShareSet): CeremonyContext {
+export function createContextPromptingForShares(
+  run: CeremonyContext,
+  { name, isNew, roster }: ShareSet,
+): CeremonyContext {
   const holders = roster?.shares.map(({ holder }) => holder);
   const nextShare: CeremonyContext['people']['nextShare'] = (request) =>
     run.people.nextShare({ ...request, wanted: name, ...omitUndefined({ isNew, holders }) });

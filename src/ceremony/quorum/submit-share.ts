@@ -1,6 +1,6 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './quorum-operation-types.ts';
+import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
 
 /**
  * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and
@@ -12,7 +12,7 @@ import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './q
 export async function submitShare(
   run: CeremonyContext,
   operation: QuorumOperation,
-  before: QuorumStatus,
+  before: ShareSubmissionProgress,
   given: SubmittedShare,
   decides = false,
 ): Promise<ShareSubmissionResponse> {
@@ -31,7 +31,7 @@ export async function submitShare(
 async function submitAndResolve(
   run: CeremonyContext,
   operation: QuorumOperation,
-  { nonce, progress, required }: QuorumStatus,
+  { nonce, progress, required }: ShareSubmissionProgress,
   { share }: SubmittedShare,
   decides: boolean,
 ): Promise<ShareSubmissionResponse> {
@@ -68,7 +68,7 @@ export async function recordUnknownRequestOutcome(
 async function recordAccepted(
   run: CeremonyContext,
   { peer, request }: QuorumOperation,
-  before: QuorumStatus,
+  before: ShareSubmissionProgress,
   { share: { x }, admission: { holder, fingerprint, generation } }: SubmittedShare,
   answer: ShareSubmissionResponse,
 ): Promise<void> {
@@ -92,7 +92,7 @@ async function recordAccepted(
 
 /** What a server said that has the share; undefined for any other answer. */
 function describeAcceptedShare(
-  { progress }: QuorumStatus,
+  { progress }: ShareSubmissionProgress,
   answer: ShareSubmissionResponse,
 ): Record<string, number | boolean> | undefined {
   if (answer.kind === 'counted') return { progress: answer.progress };

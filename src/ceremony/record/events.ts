@@ -20,7 +20,7 @@ const place = v.pipe(
   v.check((text) => !pathContainsSecret(text), 'must not contain a share or a token'),
 );
 /** Whether a record takes this as an address or a path. */
-export const isValidRecordAddressOrPath = (text: string): boolean => v.is(place, text);
+export const isAddressOrPathSafeToRecord = (text: string): boolean => v.is(place, text);
 /** A name, an identifier. */
 const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
 /** Words of people or servers: one line, bounded, nothing that could be a share or a token in it. */
@@ -246,7 +246,7 @@ export function filterRecordLines<L extends RecordEvent, N extends RecordEventNa
 }
 
 /** The line that a record begins with. @throws QuorateError `record-invalid` when these lines begin otherwise. */
-export function getOpeningEvent([first]: readonly RecordLine[]): RecordLineByEventName<'ceremony.opened'> {
+export function getCeremonyOpenedEvent([first]: readonly RecordLine[]): RecordLineByEventName<'ceremony.opened'> {
   if (first?.event === 'ceremony.opened') return first;
   throw new QuorateError('record-invalid', 'the record does not begin with a ceremony.opened event', {
     hint: 'Run quorate ceremony verify for details.',

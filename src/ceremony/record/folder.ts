@@ -7,7 +7,7 @@ import { toFileError } from '../../core/files/file-errors.ts';
 
 /** The names in a ceremony's folder that quorate itself gives. */
 export const RECORD_FILE = 'record.jsonl';
-export const SCRIPT_FILE = 'script.yaml';
+export const CEREMONY_SCRIPT_FILE = 'script.yaml';
 export const REPORT_FILE = 'report.html';
 export const CHECKSUMS_FILE = 'SHA256SUMS';
 export const VERIFY_INSTRUCTIONS_FILE = 'CHECK.txt';

@@ -29,7 +29,7 @@ export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly 
 }
 
 /** The set that an event belongs to: the one that was issued last before it. */
-export function findShareSetIssuedBeforeEvent(lines: readonly RecordLine[], seq: number): string | undefined {
+export function findSharesLastIssuedBeforeEvent(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)
     .map(folderOf)

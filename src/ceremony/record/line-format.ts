@@ -6,7 +6,7 @@ import { mayContainSecret } from '../../core/secret-detection.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 
 /** What `prev` says in the first line. */
-export const NO_PREVIOUS_HASH = 'none';
+export const FIRST_LINE_PREVIOUS_HASH = 'none';
 
 /** `sha256:` and the hexadecimal SHA-256 of `bytes`. */
 export function sha256(bytes: Uint8Array | string): string {

@@ -7,7 +7,7 @@ import {
   replaceFile,
   writeNewFile,
 } from '../../core/files/files.ts';
-import { getOpeningEvent, type RecordLine } from './events.ts';
+import { getCeremonyOpenedEvent, type RecordLine } from './events.ts';
 import {
   VERIFY_INSTRUCTIONS_FILE,
   RECORD_FILE,
@@ -18,7 +18,7 @@ import {
   listRecordFiles,
 } from './folder.ts';
 import { listIssuedShareSets } from './issued-shares.ts';
-import { listParticipants, toSignatureFileStem } from './participants.ts';
+import { listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { readValidRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
 
@@ -116,12 +116,12 @@ grep -o 'hmac-sha256:[0-9a-f]*' record.jsonl | grep -F -f - "$YOUR_AUDIT_LOG"
 
 /**
  * How to check the folder with stock tools and without quorate, for people and for pasting into a shell.
- * @throws QuorateError as `getOpeningEvent`.
+ * @throws QuorateError as `getCeremonyOpenedEvent`.
  */
 export function renderVerifyInstructions(lines: readonly RecordLine[]): string {
-  const opened = getOpeningEvent(lines);
+  const opened = getCeremonyOpenedEvent(lines);
   const signers = listParticipants(lines).map(
-    ({ name, roles }) => `    ${toSignatureFileStem(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
+    ({ name, roles }) => `    ${toSignatureFileBaseName(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
   );
   return `${CHECK_TITLE}
 ========================================

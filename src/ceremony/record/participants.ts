@@ -39,7 +39,7 @@ export function findAdministrator(events: readonly RecordEvent[]): string | unde
  * A person's name as a file name and as a principal in an allowed_signers file: `Dana Example` is `dana-example`.
  * Letters of every script stay; two names can collide, which signing and verifying refuse.
  */
-export function toSignatureFileStem(name: string): string {
+export function toSignatureFileBaseName(name: string): string {
   return name
     .normalize('NFC')
     .toLowerCase()

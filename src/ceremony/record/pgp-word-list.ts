@@ -70,7 +70,7 @@ export function digestToPgpWords(digest: string): readonly string[] {
  * Whether what a person brings, be it hexadecimal digits or words, in any case and spacing, names all of `digest`.
  * A part of a digest is not enough.
  */
-export function matchesDigest(said: string, digest: string): boolean {
+export function matchesDigestAsHexOrWords(said: string, digest: string): boolean {
   const plain = said.trim().toLowerCase();
   const hex = DIGEST.exec(digest)?.[1];
   if (hex === undefined || plain === '') return false;

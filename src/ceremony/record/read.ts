@@ -3,7 +3,7 @@ import { readFileWithLimit } from '../../core/files/files.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { RecordLine } from './events.ts';
-import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
+import { FIRST_LINE_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 
 /** Far beyond any ceremony: a million events of a few hundred bytes. */
 const MAX_RECORD_BYTES = 512 << 20;
@@ -72,7 +72,7 @@ class Checker {
   #number = 0;
   /** How far `seq` is from the line's number: said once where it changes, and not again for each line that follows. */
   #shift = 0;
-  #head = NO_PREVIOUS_HASH;
+  #head = FIRST_LINE_PREVIOUS_HASH;
   #mode: 'REHEARSAL' | undefined;
   #time = '';
   /** The event of the line before; undefined when that line had faults. */

@@ -5,7 +5,7 @@ import { isRecord } from '../../vault/responses/field-reader.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { createNewFile } from '../../core/files/files.ts';
 import type { RecordEvent, RecordLine } from './events.ts';
-import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
+import { FIRST_LINE_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 import { validateRecord, findEventOrderProblem, createInvalidRecordError } from './read.ts';
 import { upgradeLegacyLine } from './legacy-events.ts';
 
@@ -44,7 +44,7 @@ export async function createRecord(
     mode: options.mode,
     now: options.now,
     lines: [],
-    last: NO_PREVIOUS_HASH,
+    last: FIRST_LINE_PREVIOUS_HASH,
     size: 0,
   });
 }

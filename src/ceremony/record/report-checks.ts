@@ -1,4 +1,4 @@
-import { renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrap } from '../../core/html.ts';
+import { renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrapHtmlSpan } from '../../core/html.ts';
 import { type RecordEventName, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, renderFieldValue } from './report-events.ts';
 
@@ -43,7 +43,7 @@ export function renderChecksTable(checks: Checks): Html | undefined {
   const rows = checks.map((line) => [
     line.ok ? markup`<span class="good">ok</span>` : markup`<span class="bad">FAIL</span>`,
     line.finding,
-    renderNoWrap(line.code),
+    renderNoWrapHtmlSpan(line.code),
     line.step,
     formatTimeOfDay(line.time),
   ]);

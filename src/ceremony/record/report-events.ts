@@ -1,6 +1,6 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import type { RecordEventName, RecordLine } from './events.ts';
-import { renderCode, type HtmlContent, renderDefinitionList, type Html, markup } from '../../core/html.ts';
+import { renderHtmlCode, type HtmlContent, renderDefinitionList, type Html, markup } from '../../core/html.ts';
 
 const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step', 'who']);
 
@@ -89,7 +89,8 @@ function label(name: string): string {
 export function renderFieldValue(value: unknown): HtmlContent {
   if (value === undefined) return undefined;
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
-  if (typeof value === 'string') return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? renderCode(value) : value;
+  if (typeof value === 'string')
+    return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? renderHtmlCode(value) : value;
   if (Array.isArray(value)) return value.length === 0 ? 'none' : value.map(String).join(', ');
   if (typeof value === 'object' && value !== null) {
     const members = Object.entries(value).map(([name, member]) => `${label(name)} ${plain(member)}`);

@@ -1,6 +1,6 @@
 import { formatCount } from '../../core/text-layout.ts';
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
-import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
+import { filterRecordLines, getCeremonyOpenedEvent, type RecordLine } from './events.ts';
 import { listIssuedShareSets } from './issued-shares.ts';
 import { listParticipants, type ParticipantRole } from './participants.ts';
 
@@ -33,7 +33,7 @@ export function summariseCeremony(lines: readonly RecordLine[]): readonly [strin
 }
 
 function describePurpose(lines: readonly RecordLine[]): string {
-  const { time, mode, kind, cluster, namespace, shares, threshold } = getOpeningEvent(lines);
+  const { time, mode, kind, cluster, namespace, shares, threshold } = getCeremonyOpenedEvent(lines);
   const [year = 0, month = 0, day = 0] = time.slice(0, 10).split('-').map(Number);
   const isRehearsal = mode === 'REHEARSAL';
   const name = `the ${isRehearsal ? 'throwaway ' : ''}cluster "${cluster}"`;

@@ -1,8 +1,15 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findShareSetIssuedBeforeEvent } from './issued-shares.ts';
-import { renderCode, renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrap } from '../../core/html.ts';
+import { listIssuedShareSets, findSharesLastIssuedBeforeEvent } from './issued-shares.ts';
+import {
+  renderHtmlCode,
+  renderDefinitionList,
+  type Html,
+  markup,
+  renderHtmlTable,
+  renderNoWrapHtmlSpan,
+} from '../../core/html.ts';
 import { digestToPgpWords } from './pgp-word-list.ts';
 
 /** Who took part. */
@@ -11,8 +18,8 @@ export function renderParticipantsTable(lines: readonly RecordLine[]): Html | un
   const rows = named.map((line) => [markup`<strong>${line.name}</strong>`, line.role, line.affiliation]);
   const keys = named.map(({ pgp, ssh }) =>
     renderDefinitionList([
-      ['OpenPGP key', renderCode(pgp)],
-      ['SSH key', renderCode(ssh)],
+      ['OpenPGP key', renderHtmlCode(pgp)],
+      ['SSH key', renderHtmlCode(ssh)],
     ]),
   );
   return rows.length === 0 ? undefined : renderHtmlTable(['name', 'role', 'affiliation'], rows, keys);
@@ -25,17 +32,17 @@ export function renderServersTable(lines: readonly RecordLine[]): Html | undefin
   const rows = peers.map((line) => [
     markup`<strong>${line.peer}</strong>`,
     line.state,
-    renderNoWrap(`${line.flavour} ${line.version}`),
+    renderNoWrapHtmlSpan(`${line.flavour} ${line.version}`),
     line.seal,
-    renderNoWrap(formatThreshold(line)),
-    renderNoWrap(line.skew === undefined ? undefined : `${line.skew} ms`),
+    renderNoWrapHtmlSpan(formatThreshold(line)),
+    renderNoWrapHtmlSpan(line.skew === undefined ? undefined : `${line.skew} ms`),
     formatTimeOfDay(line.time),
   ]);
   const details = peers.map((line) =>
     renderDefinitionList([
       ['address', line.address],
-      ['cluster id', renderCode(line.clusterId)],
-      ['TLS certificate', renderCode(line.certificate)],
+      ['cluster id', renderHtmlCode(line.clusterId)],
+      ['TLS certificate', renderHtmlCode(line.certificate)],
     ]),
   );
   return renderHtmlTable(['peer', 'state', 'server', 'seal', 'threshold', 'clock skew', 'UTC'], rows, details);
@@ -50,15 +57,15 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const unproved = issued.filter((line) => line.who !== undefined && !proved.some(({ who }) => who === line.who));
   const rows = [
     ...proved.map((line) => {
-      const folder = findShareSetIssuedBeforeEvent(lines, line.seq) ?? '';
+      const folder = findSharesLastIssuedBeforeEvent(lines, line.seq) ?? '';
       const invalid = isVoid.has(folder) ? markup`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
       const name = markup`<strong>${line.who ?? 'not named'}</strong>`;
       return [
         name,
-        renderCode(line.x),
+        renderHtmlCode(line.x),
         line.generation,
         markup`${invalid}${line.how}`,
-        renderNoWrap(formatDateTime(line.time)),
+        renderNoWrapHtmlSpan(formatDateTime(line.time)),
       ];
     }),
     ...unproved.map((line) => [
@@ -71,12 +78,15 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const details = [
     ...proved.map((line) =>
       renderDefinitionList([
-        ['OpenPGP key', renderCode(line.pgp ?? issued.find(({ who }) => who !== undefined && who === line.who)?.pgp)],
-        ['fingerprint', renderCode(line.fingerprint)],
-        ['salt', renderCode(line.salt)],
+        [
+          'OpenPGP key',
+          renderHtmlCode(line.pgp ?? issued.find(({ who }) => who !== undefined && who === line.who)?.pgp),
+        ],
+        ['fingerprint', renderHtmlCode(line.fingerprint)],
+        ['salt', renderHtmlCode(line.salt)],
       ]),
     ),
-    ...unproved.map((line) => renderDefinitionList([['OpenPGP key', renderCode(line.pgp)]])),
+    ...unproved.map((line) => renderDefinitionList([['OpenPGP key', renderHtmlCode(line.pgp)]])),
   ];
   return renderHtmlTable(['custodian', 'share', 'generation', 'proof', 'UTC'], rows, details);
 }
@@ -85,10 +95,10 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
 export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Html | undefined {
   const rows = filterRecordLines(lines, 'destroyed', 'token.revoked').map((line) =>
     line.event === 'destroyed'
-      ? [renderNoWrap(formatDateTime(line.time)), line.what, line.how]
+      ? [renderNoWrapHtmlSpan(formatDateTime(line.time)), line.what, line.how]
       : [
-          renderNoWrap(formatDateTime(line.time)),
-          markup`token with accessor ${renderCode(line.accessor)}`,
+          renderNoWrapHtmlSpan(formatDateTime(line.time)),
+          markup`token with accessor ${renderHtmlCode(line.accessor)}`,
           `revoked: ${line.proof}`,
         ],
   );
@@ -99,7 +109,9 @@ export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Ht
 export function renderCeremonyResult(lines: readonly RecordLine[]): Html | undefined {
   const [closed] = filterRecordLines(lines, 'ceremony.closed');
   if (closed === undefined) return undefined;
-  const outputs = Object.entries(closed.outputs).map(([name, value]) => [name, renderDigestWithWords(value)] as const);
+  const outputs = Object.entries(closed.outputs).map(
+    ([name, value]) => [name, renderDigestWithPgpWords(value)] as const,
+  );
   return markup`${renderDefinitionList([
     ['result', closed.result],
     ['UTC', formatDateTime(closed.time)],
@@ -113,8 +125,8 @@ export function formatThreshold(size: Pick<RecordLineByEventName<'peer'>, 'share
 }
 
 /** A digest with its words, for one who reads aloud and one who compares. */
-export function renderDigestWithWords(value: string | undefined): Html | undefined {
+export function renderDigestWithPgpWords(value: string | undefined): Html | undefined {
   return value === undefined
     ? undefined
-    : markup`${renderCode(value)}<br /><span class="soft">${digestToPgpWords(value).join(' ')}</span>`;
+    : markup`${renderHtmlCode(value)}<br /><span class="soft">${digestToPgpWords(value).join(' ')}</span>`;
 }

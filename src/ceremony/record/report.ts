@@ -1,11 +1,11 @@
-import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
+import { filterRecordLines, getCeremonyOpenedEvent, type RecordLine } from './events.ts';
 import { canonicalJson, sha256 } from './line-format.ts';
-import { listParticipants, toSignatureFileStem } from './participants.ts';
+import { listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
 import { renderChecksTable, groupChecksByPhase } from './report-checks.ts';
 import { summariseCeremony } from './report-summary.ts';
 import {
-  renderCode,
+  renderHtmlCode,
   renderDefinitionList,
   type Html,
   markup,
@@ -16,7 +16,7 @@ import {
 import {
   renderCeremonyResult,
   renderDestroyedAndRevokedTable,
-  renderDigestWithWords,
+  renderDigestWithPgpWords,
   renderServersTable,
   renderParticipantsTable,
   renderSharesTable,
@@ -30,10 +30,10 @@ const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'cere
 /**
  * A record as one HTML page for people: no script, nothing loaded from anywhere, the same bytes for the same record.
  * `lines` are those of a sound record, from its first.
- * @throws QuorateError as `getOpeningEvent`.
+ * @throws QuorateError as `getCeremonyOpenedEvent`.
  */
 export function renderCeremonyReport(lines: readonly RecordLine[]): string {
-  const opened = getOpeningEvent(lines);
+  const opened = getCeremonyOpenedEvent(lines);
   const rehearsal = opened.mode === 'REHEARSAL';
   const title = `${rehearsal ? 'REHEARSAL: ' : ''}${opened.title}`;
   const banner = rehearsal
@@ -59,7 +59,7 @@ export function renderCeremonyReport(lines: readonly RecordLine[]): string {
 }
 
 function header(lines: readonly RecordLine[]): Html {
-  const opened = getOpeningEvent(lines);
+  const opened = getCeremonyOpenedEvent(lines);
   const [closed] = filterRecordLines(lines, 'ceremony.closed');
   const result =
     closed === undefined
@@ -67,7 +67,7 @@ function header(lines: readonly RecordLine[]): Html {
       : markup`<span class="good">${closed.result}</span>`;
   return renderDefinitionList([
     ['result', result],
-    ['id', renderCode(opened.id)],
+    ['id', renderHtmlCode(opened.id)],
     ['kind', opened.kind],
     ['mode', opened.mode === 'REHEARSAL' ? 'REHEARSAL' : 'production'],
     ['cluster', opened.cluster],
@@ -77,8 +77,8 @@ function header(lines: readonly RecordLine[]): Html {
     ['began (UTC)', formatDateTime(opened.time)],
     ['ended (UTC)', closed && formatDateTime(closed.time)],
     ['script file', opened.scriptFile],
-    ['script', renderDigestWithWords(opened.script)],
-    ['quorate', markup`${opened.quorate.version}, build ${renderCode(opened.quorate.build)}`],
+    ['script', renderDigestWithPgpWords(opened.script)],
+    ['quorate', markup`${opened.quorate.version}, build ${renderHtmlCode(opened.quorate.build)}`],
   ]);
 }
 
@@ -176,7 +176,7 @@ function head(lines: readonly RecordLine[]): Html {
       This hash covers every event above. One person reads the words aloud, another compares them with their own copy.
     </p>
     <div class="head">
-      ${renderCode(value)}
+      ${renderHtmlCode(value)}
       <ol class="words">
         ${digestToPgpWords(value).map((word) => markup`<li>${word}</li> `)}
       </ol>
@@ -185,7 +185,7 @@ function head(lines: readonly RecordLine[]): Html {
 
 function signatures(lines: readonly RecordLine[]): Html {
   const rows = listParticipants(lines).map(({ name, roles }) => [
-    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignatureFileStem(name)}.sig</span>`,
+    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignatureFileBaseName(name)}.sig</span>`,
     markup`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
     '\u00a0',
   ]);

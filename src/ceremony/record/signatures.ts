@@ -9,13 +9,13 @@ import { ignoreMissingFile, readFileWithLimit, writeNewFile } from '../../core/f
 import { canonicalJson } from './line-format.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { type RecordLocation, SIGNATURES_FOLDER } from './folder.ts';
-import { type Participant, listParticipants, toSignatureFileStem } from './participants.ts';
+import { type Participant, listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { readValidRecord } from './read.ts';
 
 /** What a signature of a whole record.jsonl is made for. */
-export const RECORD_SIGNATURE_NAMESPACE = 'quorate-record';
+export const RECORD_SSH_SIGNATURE_NAMESPACE = 'quorate-record';
 /** What a signature of a statement of dissent is made for, so that it can never pass as one of the record. */
-export const DISSENT_SIGNATURE_NAMESPACE = 'quorate-dissent';
+export const DISAGREEMENT_SSH_SIGNATURE_NAMESPACE = 'quorate-dissent';
 
 const STATEMENT = 'I took part in this ceremony and do not agree with its record.';
 
@@ -29,7 +29,7 @@ type Dissent = v.InferOutput<typeof dissent>;
 
 interface SignOptions {
   readonly place: RecordLocation;
-  /** The participant, as the record has the name, or as `toSignatureFileStem` gives it. */
+  /** The participant, as the record has the name, or as `toSignatureFileBaseName` gives it. */
   readonly name: string;
   readonly key: string;
   /** Why the person does not agree; a statement that says so is signed in the record's stead. */
@@ -75,19 +75,24 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
     const failure = toFileError(folder, error);
     if (failure.code !== 'file-exists') throw failure;
   });
-  const base = toSignatureFileStem(person.name);
+  const base = toSignatureFileBaseName(person.name);
   const signed = { name: person.name, head: record.head, key: fingerprint };
   if (disagree === undefined) {
     const file = `${SIGNATURES_FOLDER}/${base}.sig`;
     await assertFileAbsent(join(place.folder, file));
-    const signature = await sshKeygen.sign({ key, namespace: RECORD_SIGNATURE_NAMESPACE, bytes: record.bytes, signal });
+    const signature = await sshKeygen.sign({
+      key,
+      namespace: RECORD_SSH_SIGNATURE_NAMESPACE,
+      bytes: record.bytes,
+      signal,
+    });
     await writeNewFile(join(place.folder, file), signature);
     return { ...signed, file, agrees: true };
   }
   const file = `${SIGNATURES_FOLDER}/${base}.dissent.json`;
   await assertFileAbsent(join(place.folder, file));
   const bytes = dissentBytes({ statement: STATEMENT, name: person.name, head: record.head, reason: disagree });
-  const signature = await sshKeygen.sign({ key, namespace: DISSENT_SIGNATURE_NAMESPACE, bytes, signal });
+  const signature = await sshKeygen.sign({ key, namespace: DISAGREEMENT_SSH_SIGNATURE_NAMESPACE, bytes, signal });
   await writeNewFile(join(place.folder, file), bytes);
   await writeNewFile(join(place.folder, `${SIGNATURES_FOLDER}/${base}.dissent.sig`), signature);
   const earlier = `${SIGNATURES_FOLDER}/${base}.sig`;
@@ -100,7 +105,7 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
 }
 
 /** Reads a statement of dissent; undefined when it is none. */
-export function parseParticipantDissent(bytes: Uint8Array): Dissent | undefined {
+export function parseParticipantDisagreement(bytes: Uint8Array): Dissent | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     const result = v.safeParse(dissent, JSON.parse(text));
@@ -119,14 +124,14 @@ function dissentBytes(statement: Dissent): Uint8Array {
 
 function findParticipant(people: readonly Participant[], name: string): Participant {
   const exact = people.find((person) => person.name === name);
-  const similar = people.filter((person) => toSignatureFileStem(person.name) === toSignatureFileStem(name));
+  const similar = people.filter((person) => toSignatureFileBaseName(person.name) === toSignatureFileBaseName(name));
   const found = exact ?? (similar.length === 1 ? similar[0] : undefined);
   const hint =
     people.length === 0
       ? 'The record has no participants. Only people who were named in the ceremony script or with --as, or who submitted a share, can sign.'
       : `The participants are ${people.map((person) => person.name).join(', ')}.`;
   if (found === undefined) throw new QuorateError('usage', 'the record has no participant with that name', { hint });
-  if (toSignatureFileStem(found.name) === '' || similar.length > 1) {
+  if (toSignatureFileBaseName(found.name) === '' || similar.length > 1) {
     throw new QuorateError('usage', `cannot derive a unique signature file name for ${found.name}`, { hint });
   }
   return found;

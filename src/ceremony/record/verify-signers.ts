@@ -4,9 +4,13 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import { createRecordFinding, type RecordVerificationFinding } from './verification-finding.ts';
-import { type Participant, type ParticipantRole, toSignatureFileStem } from './participants.ts';
+import { type Participant, type ParticipantRole, toSignatureFileBaseName } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
-import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SIGNATURE_NAMESPACE, parseParticipantDissent } from './signatures.ts';
+import {
+  DISAGREEMENT_SSH_SIGNATURE_NAMESPACE,
+  RECORD_SSH_SIGNATURE_NAMESPACE,
+  parseParticipantDisagreement,
+} from './signatures.ts';
 
 export interface ParticipantSignatureResult {
   readonly name: string;
@@ -42,7 +46,7 @@ const DISSENT = '.dissent';
 
 /**
  * Checks every signature of the folder: it must name a participant, be good by a key that the checker's file has for
- * them (under their name, or `toSignatureFileStem` of it), and be made with the key that the record has for them, where it does.
+ * them (under their name, or `toSignatureFileBaseName` of it), and be made with the key that the record has for them, where it does.
  */
 export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   readonly findings: readonly RecordVerificationFinding[];
@@ -71,7 +75,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
     const stem = name.slice(0, -SIGNATURE.length);
     const dissents = stem.endsWith(DISSENT);
     const owner = dissents ? stem.slice(0, -DISSENT.length) : stem;
-    const holders = request.people.filter((person) => toSignatureFileStem(person.name) === owner);
+    const holders = request.people.filter((person) => toSignatureFileBaseName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
       add('error', `${printable(name)} does not match exactly one participant of the record`);
@@ -119,10 +123,10 @@ async function verifySignatureFile(
       signature: 'invalid',
       text: "the participant's dissent file (.dissent.json) is missing, although its signature exists",
     };
-  const namespace = dissents ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SIGNATURE_NAMESPACE;
+  const namespace = dissents ? DISAGREEMENT_SSH_SIGNATURE_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
-  for (const identity of new Set([person.name, toSignatureFileStem(person.name)])) {
+  for (const identity of new Set([person.name, toSignatureFileBaseName(person.name)])) {
     const verified = await sshKeygen.verify({ ...request, identity, revokedKeys, at });
     if (!verified.ok) {
       if (revokedKeys === undefined) continue;
@@ -140,20 +144,20 @@ async function verifySignatureFile(
       };
     }
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
-    const statement = parseParticipantDissent(bytes);
+    const statement = parseParticipantDisagreement(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
       return { signature: 'invalid', key, text: "the participant's signed dissent does not match this record" };
     }
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
   const principals = await sshKeygen.findPrincipals({ allowedSigners, signature, signal });
-  const theirs = principals.some((name) => name === person.name || name === toSignatureFileStem(person.name));
+  const theirs = principals.some((name) => name === person.name || name === toSignatureFileBaseName(person.name));
   const whose =
     principals.length === 0
       ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
       : theirs
         ? "the key is the participant's, but the signed content differs from this record"
-        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignatureFileStem(person.name)}, or the signature is for another record`;
+        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignatureFileBaseName(person.name)}, or the signature is for another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 

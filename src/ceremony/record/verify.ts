@@ -19,11 +19,11 @@ import {
 import { createRecordFinding, type RecordVerificationFinding, type RecordFindingJson } from './verification-finding.ts';
 import { sha256 } from './line-format.ts';
 import { renderVerifyInstructions, parseChecksums } from './output-checksums.ts';
-import { type Participant, type ParticipantRole, listParticipants, toSignatureFileStem } from './participants.ts';
+import { type Participant, type ParticipantRole, listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { type ParsedRecord, readRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
 import { type ParticipantSignatureResult, verifyRecordSignatures } from './verify-signers.ts';
-import { digestToPgpWords, matchesDigest } from './pgp-word-list.ts';
+import { digestToPgpWords, matchesDigestAsHexOrWords } from './pgp-word-list.ts';
 
 /** A verification in the JSON output of `ceremony verify`. */
 export type RecordVerificationJson = Omit<RecordVerification, 'findings'> & {
@@ -137,7 +137,7 @@ function recordFindings(record: ParsedRecord): RecordVerificationFinding[] {
 
 function headFindings(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
   if (head === undefined) return [];
-  return matchesDigest(head, record.head)
+  return matchesDigestAsHexOrWords(head, record.head)
     ? [createRecordFinding('head', 'ok', "the record's hash matches --head")]
     : [
         createRecordFinding(
@@ -250,5 +250,5 @@ function ignoreFile(error: unknown): undefined {
 }
 
 function printable(name: string): string {
-  return toSignatureFileStem(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
+  return toSignatureFileBaseName(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
 }

@@ -4,7 +4,7 @@ import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { withPeerSession } from '../cluster/active-node.ts';
-import { findRecordedChecks, getOpeningEvent, type RecordLine } from '../record/events.ts';
+import { findRecordedChecks, getCeremonyOpenedEvent, type RecordLine } from '../record/events.ts';
 import type { EncryptedCustodianTokens } from './remote-custodians-interface.ts';
 import { renderUnwrappedCustodianToken } from './joining/unwrap-custodian-token.ts';
 import { findCustodianTokenRoleProblem } from './custodian-token-role-check.ts';
@@ -37,7 +37,7 @@ export async function issueTokensToAllCustodians(
     if (role.status !== 200) return undefined;
     const changed = await findCustodianTokenRoleProblem(session, run.signal);
     if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
-    const { id: ceremony } = getOpeningEvent(run.events);
+    const { id: ceremony } = getCeremonyOpenedEvent(run.events);
     const issued: EncryptedCustodianTokens = { issuedAt: Date.now(), tickets: [] };
     for (const [holder, key] of await loadCustodianTokenEncryptionKeys(run)) {
       const { token, accessor } = await createToken(session, ceremony, holder);

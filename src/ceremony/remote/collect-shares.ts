@@ -4,25 +4,25 @@ import type { ShareSet } from '../quorum/share-set.ts';
 import type { CeremonyInvitationProgress, RemoteCustodians } from './remote-custodians-interface.ts';
 import {
   verifyCustodianReceipt,
-  isLateCustodianReceipt,
+  isReceiptForEarlierInvitation,
   type AuthorisedReceiptSigner,
 } from './verify-custodian-receipt.ts';
 import type { CeremonyInvitation } from './invitation.ts';
-import { createCeremonyInvitation, recordLateCustodianTokens } from './create-invitation.ts';
+import { createCeremonyInvitation, recordTokensIssuedAfterInvitation } from './create-invitation.ts';
 import {
-  saveLateCustodianReceipt,
+  saveReceiptForEarlierInvitation,
   saveCustodianReceipt,
   loadCustodianReceiptsFromRecord,
 } from './custodian-receipt-store.ts';
 import {
-  formatReceiptPeerResponses,
-  mayCountTowardThreshold,
+  formatPeerResponsesToSubmittedShare,
+  mayShareCountTowardThreshold,
   parseCustodianReceipt,
   type CustodianReceiptBody,
-  hashCustodianReceiptLine,
+  hashEncodedCustodianReceipt,
 } from './custodian-receipt.ts';
 import type { CustodianTask } from './custodian-task.ts';
-import { isShareSubmissionTurnRequest, ShareSubmissionQueue } from './share-submission-queue.ts';
+import { isRequestToJoinShareQueue, ShareSubmissionQueue } from './share-submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** A receipt travels slower than a share: only after this is it called missing. */
@@ -130,7 +130,7 @@ async function collectReceipts(
     if (counted > top) movedAt = Date.now();
     const wrong = held.some(reportsWrongShares);
     if (wrong || fell || (!over && counted < top)) fellAt ??= Date.now();
-    const given = held.filter(mayCountTowardThreshold).length;
+    const given = held.filter(mayShareCountTowardThreshold).length;
     // The receipt that says so, or those of the others whose shares fell with it, may still be on their way.
     const told = wrong && given >= needed;
     if (told || Date.now() - (fellAt ?? Infinity) > PROGRESS_RESET_WAIT_MS) return { kind: 'fell', receipts: held };
@@ -139,7 +139,7 @@ async function collectReceipts(
     if (over && overAt === 0) overAt = Date.now();
     const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
     if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
-      await recordLateCustodianTokens(run, invitation);
+      await recordTokensIssuedAfterInvitation(run, invitation);
       return { kind: 'over', receipts: held };
     }
     if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > MISSING_RECEIPT_NOTICE_MS) {
@@ -154,7 +154,7 @@ async function collectReceipts(
       if (!over) return { kind: 'nobody', receipts: held };
       return missing > 0 ? await recordMissingReceipts(run, held, missing) : { kind: 'over', receipts: held };
     }
-    if (isShareSubmissionTurnRequest(text)) {
+    if (isRequestToJoinShareQueue(text)) {
       turns.request(text);
       continue;
     }
@@ -219,8 +219,8 @@ async function processReceipt(
     who = receipt.body.custodian;
     const key = await remote.signer(receipt);
     const everybody = [...signers, ...(run.roster?.shares ?? [])];
-    if (isLateCustodianReceipt(run, invitation, everybody, receipt, key)) {
-      await saveLateCustodianReceipt(run, receipt, key ?? '');
+    if (isReceiptForEarlierInvitation(run, invitation, everybody, receipt, key)) {
+      await saveReceiptForEarlierInvitation(run, receipt, key ?? '');
       run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
       return;
     }
@@ -228,10 +228,10 @@ async function processReceipt(
     await admit?.(receipt.body);
     await saveCustodianReceipt(run, receipt, ssh);
     held.push(receipt.body);
-    run.people.say(`  receipt of ${who}: ${formatReceiptPeerResponses(receipt.body).join('; ')}`);
+    run.people.say(`  receipt of ${who}: ${formatPeerResponsesToSubmittedShare(receipt.body).join('; ')}`);
   } catch (error) {
     rethrowUnexpected(error);
-    refused.push({ digest: hashCustodianReceiptLine(text), code: error.code });
+    refused.push({ digest: hashEncodedCustodianReceipt(text), code: error.code });
     await run.record({ event: 'share.refused', who, reason: error.code });
     run.people.say(`  refused: ${error.message}`);
     if (error.hint !== undefined) run.people.say(`  ${error.hint}`);

@@ -5,9 +5,9 @@ import { readTextFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireClusterLeader } from '../cluster/active-node.ts';
 import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { type RecordLineByEventName, filterRecordLines, getOpeningEvent } from '../record/events.ts';
+import { type RecordLineByEventName, filterRecordLines, getCeremonyOpenedEvent } from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
-import { SCRIPT_FILE } from '../record/folder.ts';
+import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
@@ -18,8 +18,8 @@ import {
 } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './automatic-custodian-tokens.ts';
-import { getCustodianTaskPurpose, type CustodianTask } from './custodian-task.ts';
-import { restrictCustodianTokensToInvitation, createCustodianTokenIssuer } from './custodian-tokens.ts';
+import { getRequestedKeyOperationKind, type CustodianTask } from './custodian-task.ts';
+import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
 /** What is true of every ticket, and what the report says. */
@@ -77,7 +77,7 @@ export async function createCeremonyInvitation(
   }
   if (without.length > 0)
     run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their signed receipts cannot be verified.`);
-  const { id: ceremony } = getOpeningEvent(run.events);
+  const { id: ceremony } = getCeremonyOpenedEvent(run.events);
   const started = currentStep(run);
   const surveys = await fetchClusterStatus(run);
   const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
@@ -86,7 +86,7 @@ export async function createCeremonyInvitation(
     invitation: 1,
     ceremony,
     ...omitUndefined({ administrator: findAdministrator(run.events), namespace: run.cluster.namespace }),
-    script: await readTextFile(join(run.folder, SCRIPT_FILE)),
+    script: await readTextFile(join(run.folder, CEREMONY_SCRIPT_FILE)),
     step: { number: started.step, id: started.id, title: started.title },
     task,
     round: countRejectedShareSets(run),
@@ -160,7 +160,10 @@ export function requiresCustodianTokens({
 }
 
 /** Says in the record that there are tickets, should they have been issued after the invitation. Never throws for a server's fault. */
-export async function recordLateCustodianTokens(run: CeremonyContext, invitation: CeremonyInvitation): Promise<void> {
+export async function recordTokensIssuedAfterInvitation(
+  run: CeremonyContext,
+  invitation: CeremonyInvitation,
+): Promise<void> {
   await bindTickets(run, invitation).catch((error: unknown) => {
     rethrowUnlessQuorateError(error);
   });
@@ -170,11 +173,11 @@ async function bindTickets(run: CeremonyContext, invitation: CeremonyInvitation)
   const { namespace, home = '' } = run.cluster;
   if (!requiresCustodianTokens({ give: invitation.task.give, namespace: namespace ?? '' })) return;
   const peer = await requireClusterLeader(run);
-  const purpose = getCustodianTaskPurpose(invitation.task);
+  const purpose = getRequestedKeyOperationKind(invitation.task);
   if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, run.signal))) return;
   const session = await run.login(peer);
   try {
-    const bound = await restrictCustodianTokensToInvitation(
+    const bound = await restrictCustodianTokensToCurrentOperation(
       createCustodianTokenIssuer(session.inNamespace(home), run.folder),
       invitation,
       home,

@@ -5,7 +5,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { sha256 } from '../record/line-format.ts';
-import { toSignatureFileStem } from '../record/participants.ts';
+import { toSignatureFileBaseName } from '../record/participants.ts';
 import { countRejectedShareSets } from './create-invitation.ts';
 import { isExpectedOldShareRejection, type CustodianReceipt, type CustodianReceiptBody } from './custodian-receipt.ts';
 
@@ -37,7 +37,7 @@ export async function saveCustodianReceipt(
 }
 
 /** The same for one that counts no more. */
-export async function saveLateCustodianReceipt(
+export async function saveReceiptForEarlierInvitation(
   run: CeremonyContext,
   receipt: CustodianReceipt,
   ssh: string,
@@ -52,7 +52,7 @@ async function writeReceipt(
   answer: string,
 ): Promise<void> {
   const number = run.events.filter(({ event }) => event === 'receipt').length + 1;
-  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignatureFileStem(body.custodian)}.json`;
+  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignatureFileBaseName(body.custodian)}.json`;
   await mkdir(join(run.folder, RECEIPTS_FOLDER), { recursive: true, mode: 0o700 });
   await replaceFile(join(run.folder, `${file}.sig`), signature);
   await replaceFile(join(run.folder, file), bytes);

@@ -12,7 +12,7 @@ import { custodianTaskSchema } from './custodian-task.ts';
  */
 
 /** What a receipt's signature is made for, so that it can never pass as one of a record or a roster. */
-export const RECEIPT_SIGNATURE_NAMESPACE = 'quorate-receipt';
+export const CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE = 'quorate-receipt';
 
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
@@ -69,7 +69,7 @@ const body = v.strictObject({
 });
 
 export type CustodianReceiptBody = v.InferOutput<typeof body>;
-export type CustodianReceiptPeerResponse = v.InferOutput<typeof said>;
+export type PeerResponseToSubmittedShare = v.InferOutput<typeof said>;
 
 /** A receipt as it was handed over; the signature is not checked yet. */
 export interface CustodianReceipt {
@@ -112,7 +112,7 @@ export function parseCustodianReceipt(line: string): CustodianReceipt {
 }
 
 /** A share that all servers have refused is none of those that they count. */
-export function mayCountTowardThreshold({ said }: CustodianReceiptBody): boolean {
+export function mayShareCountTowardThreshold({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
@@ -121,16 +121,16 @@ export const RETIRE_OLD_SHARES_STEP = 'retire';
 
 export function isExpectedOldShareRejection(
   { give, step }: Pick<CustodianReceiptBody, 'give' | 'step'>,
-  answer: CustodianReceiptPeerResponse['answer'],
+  answer: PeerResponseToSubmittedShare['answer'],
 ): boolean {
   return answer === 'wrong set' && give === 'rotation' && step === RETIRE_OLD_SHARES_STEP;
 }
 
 /** Identifies a receipt in status messages, however its line was wrapped on the way. */
-export const hashCustodianReceiptLine = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
+export const hashEncodedCustodianReceipt = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
 
 /** What a receipt says, for people: one line a server. */
-export function formatReceiptPeerResponses({ said, give, step }: CustodianReceiptBody): readonly string[] {
+export function formatPeerResponsesToSubmittedShare({ said, give, step }: CustodianReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
       if (give === 'backup-piece') return `matches the backup manifest; encrypted to ${peer}`;

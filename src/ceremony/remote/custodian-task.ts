@@ -47,7 +47,7 @@ export const custodianTaskSchema = v.variant('give', [
 export type CustodianTask = v.InferOutput<typeof custodianTaskSchema>;
 
 /** The kind of operation that the shares are for; undefined where they are for none: a seal, or nobody. */
-export function getCustodianTaskPurpose(
+export function getRequestedKeyOperationKind(
   task: Pick<CustodianTask, 'give'> & { readonly purpose?: string },
 ): ProductSpecificEndpointName | undefined {
   if (task.give === 'root-token') return 'generate-root';

@@ -8,7 +8,7 @@ import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { loadPgpKeys } from '../shares/pgp-keys.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { SCRIPT_FILE } from '../record/folder.ts';
+import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import { type Custodian, custodianSchema } from '../engine/script-schema.ts';
 import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 
@@ -28,7 +28,7 @@ const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodia
 export async function loadCustodianTokenEncryptionKeys(
   run: KeySearchContext & Pick<CeremonyContext, 'folder'>,
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
-  const file = join(run.folder, SCRIPT_FILE);
+  const file = join(run.folder, CEREMONY_SCRIPT_FILE);
   return findCustodianTokenEncryptionKeys(
     run,
     parseYamlDocument(await readTextFile(file), scriptCustodians, { file }).custodians,

@@ -1,4 +1,4 @@
-import { matchesServerField } from '../../core/documents/diff.ts';
+import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
@@ -6,7 +6,11 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
 import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
-import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE, buildCustodianTokenRoleWrites } from './custodian-token-role.ts';
+import {
+  REMOTE_CEREMONY_POLICY,
+  CUSTODIAN_TOKEN_ROLE,
+  buildCustodianTokenRoleAndPolicyRequests,
+} from './custodian-token-role.ts';
 
 export const CUSTODIAN_TOKEN_SETUP_HINT =
   'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
@@ -36,7 +40,7 @@ export async function findCustodianTokenRoleProblem(
   ];
   const isAllowed = (await fetchMissingCapabilities(session, rules, { reading: false, signal })).length === 0;
   // The login's capabilities are checked instead of its policy, which may have any name.
-  for (const { path, data } of buildCustodianTokenRoleWrites(mount).filter((one) =>
+  for (const { path, data } of buildCustodianTokenRoleAndPolicyRequests(mount).filter((one) =>
     one.path.endsWith(`/${CUSTODIAN_TOKEN_ROLE}`),
   )) {
     const reply = await session.request('GET', path, undefined, { signal });
@@ -58,7 +62,7 @@ export async function findCustodianTokenRoleProblem(
 function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
   return Object.entries(wanted).flatMap(([key, value]) => {
     // An empty list is read back as null.
-    const isSame = matchesServerField(key, value, { ...found, [key]: found[key] ?? [] });
+    const isSame = writtenFieldMatchesVault(key, value, { ...found, [key]: found[key] ?? [] });
     return isSame ? [] : [key];
   });
 }

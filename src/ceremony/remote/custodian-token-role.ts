@@ -15,7 +15,7 @@ export const CUSTODIAN_TOKEN_TTL_SECONDS = 8 * 60 * 60;
  * Returns the writes of the two policies and the role, in order.
  * @param mount the KV version 2 mount of the ceremony lock.
  */
-export function buildCustodianTokenRoleWrites(
+export function buildCustodianTokenRoleAndPolicyRequests(
   mount: string,
 ): readonly { path: string; data: Record<string, unknown> }[] {
   return [

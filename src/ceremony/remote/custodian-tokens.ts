@@ -4,11 +4,11 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
-import { writeSetupChangeRecord } from '../../vault/setup/setup-change-records.ts';
+import { writePlannedVaultChangeRecord } from '../../vault/setup/setup-change-records.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';
 import type { CeremonyInvitation } from './invitation.ts';
-import { getCustodianTaskPurpose } from './custodian-task.ts';
-import { isLegacyEndpoint } from '../../vault/cluster/server-product.ts';
+import { getRequestedKeyOperationKind } from './custodian-task.ts';
+import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts';
 
 /**
  * Tickets: tokens for the length of a ceremony, one a custodian, that can do nothing but look at one operation and give
@@ -49,9 +49,10 @@ export interface CustodianTokenIssuer {
 export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
   session,
   async announce(paths) {
-    await writeSetupChangeRecord(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(
-      rethrowUnexpected,
-    );
+    await writePlannedVaultChangeRecord(dirname(folder), session, {
+      command: 'quorate ceremony',
+      paths: [...paths],
+    }).catch(rethrowUnexpected);
   },
 });
 
@@ -104,7 +105,7 @@ function buildTicketRules(
   // A namespace does not even tell whether it is sealed without a token; a cluster does.
   const looking = seal === undefined ? [] : [renderReadRule(seal), renderReadRule(`${seal}/seal-status`)];
   const operation = `${inside}${endpoint}`;
-  const update = { read: false, required: !isLegacyEndpoint(endpoint) };
+  const update = { read: false, required: !isLegacyKeyShareEndpoint(endpoint) };
   switch (task.give) {
     case 'rotation':
       return [
@@ -181,7 +182,7 @@ function renderUnsealRule(path: string): string {
  * @returns whether there are; undefined when this login may not look.
  * @throws QuorateError `denied` when there are tickets and this login may not bind them.
  */
-export async function restrictCustodianTokensToInvitation(
+export async function restrictCustodianTokensToCurrentOperation(
   login: CustodianTokenIssuer,
   invitation: CeremonyInvitation,
   home: string,
@@ -204,7 +205,7 @@ export async function writeCustodianTokenPolicy(
   const name = policyName(ceremony);
   const [method, path] = apiCall('putAclPolicy', { name });
   const { session } = login;
-  const purpose = invitation === undefined ? undefined : getCustodianTaskPurpose(invitation.task);
+  const purpose = invitation === undefined ? undefined : getRequestedKeyOperationKind(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
   const policy = renderCustodianTokenPolicy(ceremony, invitation, home, endpoint);
   await login.announce([path]);

@@ -5,10 +5,10 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
-import { buildFinalStatusAcknowledgement, isFinalStatusAcknowledgement, CeremonyKvMailbox } from './kv-mailbox.ts';
+import { buildCeremonyEndAcknowledgement, isCeremonyEndAcknowledgement, CeremonyKvMailbox } from './kv-mailbox.ts';
 import type { CeremonySessionSigningKey } from './session-signing-key.ts';
 import { writeExchangeFolderFile } from './exchange-folder.ts';
-import { renderStatusMessage, buildCeremonyStatusFileName } from './status-message.ts';
+import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './status-message.ts';
 
 /** An open `join` polls the mailbox every second. */
 const MIN_FAREWELL_WAIT_MS = 2500;
@@ -74,7 +74,7 @@ export class CeremonyInvitationPublisher {
       ...progress,
       ...omitUndefined({ roster }),
     };
-    const line = renderStatusMessage(this.#key.sign('status', status));
+    const line = renderCeremonyStatusMessage(this.#key.sign('status', status));
     await writeExchangeFolderFile(this.#options.folder, buildCeremonyStatusFileName(ceremony), line).catch(
       rethrowUnexpected,
     );
@@ -96,7 +96,7 @@ export class CeremonyInvitationPublisher {
     const start = Date.now();
     const limit = state === 'complete' ? MAX_FAREWELL_WAIT_MS : MIN_FAREWELL_WAIT_MS;
     const haveAllLeft = (): boolean =>
-      [...this.#participants].every((name) => this.#farewells.has(buildFinalStatusAcknowledgement(key, name)));
+      [...this.#participants].every((name) => this.#farewells.has(buildCeremonyEndAcknowledgement(key, name)));
     while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_FAREWELL_WAIT_MS : limit)) {
       await sleep(POLL_INTERVAL_MS);
       await this.#poll();
@@ -113,7 +113,7 @@ export class CeremonyInvitationPublisher {
     await this.#flush();
     for (const line of (await this.#mailbox?.collect()) ?? []) {
       this.#hasMailboxUsers = true;
-      if (isFinalStatusAcknowledgement(line)) this.#farewells.add(line);
+      if (isCeremonyEndAcknowledgement(line)) this.#farewells.add(line);
       else this.#receipts.push(line);
     }
   }

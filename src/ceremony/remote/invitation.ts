@@ -4,7 +4,7 @@ import { canonicalJson, sha256 } from '../record/line-format.ts';
 import { digestToPgpWords } from '../record/pgp-word-list.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './pasteable-message-encoding.ts';
-import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
+import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
 import { custodianTaskSchema } from './custodian-task.ts';
 
@@ -69,7 +69,7 @@ export function parseCeremonyInvitation(line: string): CeremonyInvitation {
   const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(KIND, line)));
   if (checked.success) {
     const { session } = checked.output;
-    if (session === undefined || hasValidSessionSignature('invitation', { ...checked.output, session }))
+    if (session === undefined || hasValidCeremonySessionSignature('invitation', { ...checked.output, session }))
       return checked.output;
     throw new QuorateError('invitation-invalid', 'the ceremony invitation was modified after it was signed', {
       hint: 'Do not send your share. Call the administrator.',
@@ -86,17 +86,24 @@ export function hashCeremonyInvitation(one: CeremonyInvitation): string {
 }
 
 /** The digest of the parts that all invitations of one session share: the ceremony, its script and the signing key. */
-export function hashInvitationSessionFields(one: CeremonyInvitation): string {
+export function hashFieldsSharedAcrossInvitations(one: CeremonyInvitation): string {
   if (one.session === undefined) return hashCeremonyInvitation(one);
   const { ceremony, administrator = '', rehearsal, session } = one;
   return sha256(
-    canonicalJson([ceremony, hashInvitationScript(one), administrator, rehearsal, session.key, session.started]),
+    canonicalJson([
+      ceremony,
+      hashCeremonyScriptInInvitation(one),
+      administrator,
+      rehearsal,
+      session.key,
+      session.started,
+    ]),
   );
 }
 
 /** The words that the administrator and the custodian compare over the telephone, once for a session. */
 export function deriveVerificationWords(one: CeremonyInvitation): readonly string[] {
-  return digestToPgpWords(hashInvitationSessionFields(one)).slice(0, VERIFICATION_WORD_COUNT);
+  return digestToPgpWords(hashFieldsSharedAcrossInvitations(one)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
 /** Whether what a person typed names all of the words. */
@@ -110,6 +117,6 @@ export function matchesVerificationWords(said: string, one: CeremonyInvitation):
   );
 }
 
-export function hashInvitationScript(one: Pick<CeremonyInvitation, 'script'>): string {
+export function hashCeremonyScriptInInvitation(one: Pick<CeremonyInvitation, 'script'>): string {
   return sha256(one.script);
 }

@@ -111,10 +111,10 @@ export class CeremonyKvMailbox {
 }
 
 /** The message with which a custodian confirms the final status, after which their ticket can be revoked. */
-export const buildFinalStatusAcknowledgement = (sessionKey: string, custodian: string): string =>
+export const buildCeremonyEndAcknowledgement = (sessionKey: string, custodian: string): string =>
   `quorate-farewell:${sha256(`${sessionKey} ${custodian}`).slice(-32)}`;
 
-export const isFinalStatusAcknowledgement = (line: string): boolean => line.startsWith('quorate-farewell:');
+export const isCeremonyEndAcknowledgement = (line: string): boolean => line.startsWith('quorate-farewell:');
 
 function strings(value: unknown): readonly string[] {
   return Array.isArray(value) ? value.filter((item): item is string => typeof item === 'string') : [];

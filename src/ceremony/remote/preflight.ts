@@ -5,9 +5,9 @@ import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-ac
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import type { CeremonyKind, PreflightContext } from '../engine/ceremony-kind.ts';
 import { withPeerSession } from '../cluster/active-node.ts';
-import { listScriptCustodians } from '../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../engine/load-script.ts';
 import type { ParticipantInteraction } from '../people/participant-prompts.ts';
-import { checkNewCustodiansHaveSshKeys, checkQuorumHasSshKeys } from '../rotation/preflight.ts';
+import { checkNewCustodiansHaveSshKeys, checkEnoughCustodiansHaveSshKeys } from '../rotation/preflight.ts';
 import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { findCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
@@ -37,9 +37,9 @@ interface RemoteCheck {
 
 /**
  * Returns the findings that `--remote` adds. Changes nothing. If tickets cannot be issued, the finding with the code
- * `tickets` fails; the caller passes it to `downgradeCustodianTokenFailures` or `confirmProceedWithoutCustodianTokens`, because custodians may have logins.
+ * `tickets` fails; the caller passes it to `convertCustodianTokenFailuresToWarnings` or `confirmProceedWithoutCustodianTokens`, because custodians may have logins.
  */
-export async function checkRemoteCustodians(
+export async function checkRemoteCustodianPrerequisites(
   run: PreflightContext,
   { kind, script, findings }: RemoteCheck,
 ): Promise<readonly PreflightFinding[]> {
@@ -47,7 +47,7 @@ export async function checkRemoteCustodians(
   const surveys = await fetchClusterStatus(run);
   const needs = kind.remoteNeeds(script, surveys.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
   if (needs === undefined) return [];
-  const custodians = listScriptCustodians(script);
+  const custodians = listCeremonyScriptCustodians(script);
   const signing = findings.some(({ code }) => code === SSH_KEYS_FINDING_CODE)
     ? []
     : [
@@ -89,7 +89,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
             fix,
           ),
         ]
-      : checkQuorumHasSshKeys(run);
+      : checkEnoughCustodiansHaveSshKeys(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =
     !findings.some(isErrorFinding) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
@@ -153,7 +153,9 @@ const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly str
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
-export function downgradeCustodianTokenFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
+export function convertCustodianTokenFailuresToWarnings(
+  findings: readonly PreflightFinding[],
+): readonly PreflightFinding[] {
   const unchecked =
     'Not checked whether the custodians have their own credentials, or will be issued Vault tokens (tickets) manually.';
   return findings.flatMap((one) =>

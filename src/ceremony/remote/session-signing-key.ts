@@ -41,7 +41,7 @@ export function createCeremonySessionSigningKey(now = new Date()): CeremonySessi
 }
 
 /** Checks a message's signature with the key that the message names. The caller decides whether to trust that key. */
-export function hasValidSessionSignature(
+export function hasValidCeremonySessionSignature(
   kind: MessageKind,
   message: { readonly session: CeremonySessionSignature },
 ): boolean {

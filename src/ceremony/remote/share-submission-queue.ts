@@ -9,17 +9,17 @@ import type { CeremonyInvitation } from './invitation.ts';
 
 const PREFIX = 'quorate-ready:';
 /** The ending of a request's file in a shared folder. */
-export const SUBMISSION_TURN_REQUEST_FILE_SUFFIX = '.ready';
+export const SHARE_QUEUE_REQUEST_FILE_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
 /** A custodian who gets no turn for this long sends the share anyway: the channel may have failed. */
-export const MAX_SUBMISSION_TURN_WAIT_MS = 30_000;
+export const MAX_SHARE_QUEUE_WAIT_MS = 30_000;
 
-export function buildShareSubmissionTurnRequest({ session }: CeremonyInvitation, custodian: string): string {
+export function buildRequestToJoinShareQueue({ session }: CeremonyInvitation, custodian: string): string {
   return `${PREFIX}${sha256(`${session?.signature ?? ''} ${custodian}`).slice(-32)}`;
 }
 
-export const isShareSubmissionTurnRequest = (line: string): boolean => line.startsWith(PREFIX);
+export const isRequestToJoinShareQueue = (line: string): boolean => line.startsWith(PREFIX);
 
 export class ShareSubmissionQueue {
   readonly #custodians: ReadonlyMap<string, string>;
@@ -27,7 +27,7 @@ export class ShareSubmissionQueue {
   readonly #grantedAt = new Map<string, number>();
 
   constructor(invitation: CeremonyInvitation, custodians: readonly string[]) {
-    this.#custodians = new Map(custodians.map((name) => [buildShareSubmissionTurnRequest(invitation, name), name]));
+    this.#custodians = new Map(custodians.map((name) => [buildRequestToJoinShareQueue(invitation, name), name]));
   }
 
   get granted(): string[] {

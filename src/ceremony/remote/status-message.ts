@@ -3,7 +3,7 @@ import { canonicalJson } from '../record/line-format.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
 import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './pasteable-message-encoding.ts';
-import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
+import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 
 /** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */
 
@@ -29,20 +29,20 @@ export type CeremonyStatusMessage = v.InferOutput<typeof statusSchema>;
 
 const KIND = 'quorate-status';
 
-export function renderStatusMessage(status: CeremonyStatusMessage): string {
+export function renderCeremonyStatusMessage(status: CeremonyStatusMessage): string {
   return encodePasteableMessage(KIND, canonicalJson(status));
 }
 
 /** Returns undefined unless the line is a status message with a valid signature. */
-export function parseStatusMessage(line: string): CeremonyStatusMessage | undefined {
+export function parseCeremonyStatusMessage(line: string): CeremonyStatusMessage | undefined {
   const parsed = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
   const checked = v.safeParse(statusSchema, parsed);
-  return checked.success && hasValidSessionSignature('status', parsed as CeremonyStatusMessage)
+  return checked.success && hasValidCeremonySessionSignature('status', parsed as CeremonyStatusMessage)
     ? checked.output
     : undefined;
 }
 
-export const isFinalStatusMessage = ({ state }: CeremonyStatusMessage): boolean =>
+export const isCeremonyEndMessage = ({ state }: CeremonyStatusMessage): boolean =>
   state === 'complete' || state === 'stopped';
 
 export const buildCeremonyStatusFileName = (ceremony: string): string => `${ceremony}.status`;

@@ -21,7 +21,7 @@ import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
 import { loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
-import { mayCountTowardThreshold, type CustodianReceiptBody } from './custodian-receipt.ts';
+import { mayShareCountTowardThreshold, type CustodianReceiptBody } from './custodian-receipt.ts';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -99,7 +99,7 @@ async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStat
   const counted = Math.max(...sealed.map(({ seal }) => seal?.progress ?? 0));
   if (standing !== undefined && counted > 0) {
     const kept = (await loadCustodianReceiptsFromRecord(run)).filter(
-      (one) => one.nonce === standing && mayCountTowardThreshold(one),
+      (one) => one.nonce === standing && mayShareCountTowardThreshold(one),
     );
     if (kept.length <= counted) return standing;
     run.people.say(
@@ -137,7 +137,7 @@ export function createUnsealProgressPoller(
     const progress = Math.max(0, ...asked.map((one) => (isPeerUnsealed(one) ? needed : (one.seal?.progress ?? 0))));
     // A Raft follower that joins says 0 after its last share: only a receipt tells that a set was wrong.
     const counted = Math.max(top, progress);
-    const given = held.filter(mayCountTowardThreshold).length;
+    const given = held.filter(mayShareCountTowardThreshold).length;
     if (counted > top || given > receipts) last = Date.now();
     [top, receipts] = [counted, given];
     // A peer that was restarted has forgotten what it was given before, and only another invitation helps.

@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { sha256 } from '../record/line-format.ts';
 import { listSentCeremonyInvitations } from './sent-invitations.ts';
-import { type CeremonyInvitation, hashInvitationScript } from './invitation.ts';
+import { type CeremonyInvitation, hashCeremonyScriptInInvitation } from './invitation.ts';
 import type { CustodianReceipt, CustodianReceiptBody } from './custodian-receipt.ts';
 
 /** Someone whose receipt counts, and what is known of their share. */
@@ -67,7 +67,7 @@ export function verifyCustodianReceipt(
  * Whether a receipt is for an invitation of this ceremony that is over, signed by whom it names, and not kept yet:
  * whoever ran the ceremony was away when it came. It tells what happened, and counts for nothing any more.
  */
-export function isLateCustodianReceipt(
+export function isReceiptForEarlierInvitation(
   run: Pick<CeremonyContext, 'events'>,
   { task, round, ...invitation }: CeremonyInvitation,
   signers: readonly AuthorisedReceiptSigner[],
@@ -75,7 +75,7 @@ export function isLateCustodianReceipt(
   key: string | undefined,
 ): boolean {
   const now = body.nonce === task.nonce && body.round === round;
-  const mine = body.ceremony === invitation.ceremony && body.script === hashInvitationScript(invitation);
+  const mine = body.ceremony === invitation.ceremony && body.script === hashCeremonyScriptInInvitation(invitation);
   if (now || !mine || !matchesSentInvitation(run, body)) return false;
   const digest = sha256(bytes);
   if (run.events.some((one) => one.event === 'receipt' && one.digest === digest)) return false;
@@ -98,7 +98,7 @@ function findFirstMismatch(
   body: CustodianReceiptBody,
 ): string | undefined {
   if (body.ceremony !== invitation.ceremony) return 'ceremony';
-  if (body.script !== hashInvitationScript(invitation)) return 'script';
+  if (body.script !== hashCeremonyScriptInInvitation(invitation)) return 'script';
   // A resumed ceremony may ask for the same in a later step: then the nonce is the same.
   if (body.give !== task.give) return 'step';
   if (body.nonce !== task.nonce) return body.step === invitation.step.id ? 'nonce' : 'step';

@@ -24,7 +24,7 @@ import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from 
 import { confirmCancelOperation } from '../rotation/cancel-stale-key-operations.ts';
 import { decodeRootToken, generateOtp } from './otp.ts';
 import {
-  getBaselineRootAccessors,
+  getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
   recordFinalGenerateRootShare,
   recordNoRootTokenLeft,
@@ -188,7 +188,8 @@ async function cleanUpAttempt(
     if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
     // It would have ended with the token. Where root tokens were counted, their list shows it better.
     const uncounted =
-      mayHaveUnrevokedRootToken(run) && (getBaselineRootAccessors(run) === undefined || isUnauthenticatedCeremony(run));
+      mayHaveUnrevokedRootToken(run) &&
+      (getPreexistingRootTokenAccessors(run) === undefined || isUnauthenticatedCeremony(run));
     if (cancelled && own && uncounted) await recordNoRootTokenLeft(run);
     if (sweep) await revokeOrphanedRootTokens(run);
   } catch (error) {

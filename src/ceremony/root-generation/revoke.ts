@@ -7,7 +7,7 @@ import { createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts'
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import { revokeTokenAndVerify } from '../kinds/init/break-glass.ts';
 import {
-  getBaselineRootAccessors,
+  getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
   recordNoRootTokenLeft,
   revokeByAccessor,
@@ -73,7 +73,7 @@ export async function revokeOrphanedRootTokens(interrupted: CeremonyContext): Pr
   // Without a login, only the next root token can list the others.
   if (!mayHaveUnrevokedRootToken(interrupted) || isUnauthenticatedCeremony(interrupted)) return;
   const run = createUninterruptibleContext(interrupted);
-  const before = getBaselineRootAccessors(run);
+  const before = getPreexistingRootTokenAccessors(run);
   await withActivePeerSession(run, async (session) => {
     if (before === undefined) {
       await revokeWithoutBaseline(run, session);

@@ -99,7 +99,10 @@ async function mayLookUp(session: PeerSession): Promise<boolean> {
 }
 
 /** Writes the root tokens of now into the record, so that those that come later are known for what they are. */
-export async function recordRootTokenBaseline(run: CeremonyContext, tokens: readonly RootTokenInfo[]): Promise<void> {
+export async function recordPreexistingRootTokens(
+  run: CeremonyContext,
+  tokens: readonly RootTokenInfo[],
+): Promise<void> {
   await run.record({
     event: 'check',
     code: BEFORE,
@@ -130,7 +133,9 @@ export async function recordRootTokenCount(
 }
 
 /** The accessors of before, from the record; undefined when they were not counted. */
-export function getBaselineRootAccessors(run: Pick<CeremonyContext, 'events'>): ReadonlySet<string> | undefined {
+export function getPreexistingRootTokenAccessors(
+  run: Pick<CeremonyContext, 'events'>,
+): ReadonlySet<string> | undefined {
   const [counted] = findRecordedChecks(run.events, BEFORE);
   if (counted === undefined) return undefined;
   return new Set(

@@ -28,7 +28,7 @@ const claim = v.strictObject({
 type Claim = v.InferOutput<typeof claim>;
 
 /** A claim on `share`. The share is not kept. */
-export function createEnrollmentClaim(
+export function createCustodianEnrollment(
   share: Share,
   who: {
     readonly cluster: string;
@@ -52,11 +52,11 @@ export function createEnrollmentClaim(
 }
 
 /** @throws QuorateError `document-invalid`; `file` is the name that messages use. */
-export function parseEnrollmentClaimFile(text: string, file: string): Claim {
+export function parseCustodianEnrollmentFile(text: string, file: string): Claim {
   return parseYamlDocument(text, claim, { file });
 }
 
-export function renderEnrollmentClaimFile(one: Claim): string {
+export function renderCustodianEnrollmentFile(one: Claim): string {
   return renderYaml(one, {
     comment: "A custodian's claim to hold a share, for `quorate custodian enroll --merge`. Nothing here is secret.",
   });

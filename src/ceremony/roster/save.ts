@@ -12,7 +12,7 @@ export const ROSTER_FILE = 'roster.yaml';
  * Puts the roster beside the record, which keeps its digest. In one step: an interruption leaves none, or a whole one
  * that is the same when it is made again.
  */
-export async function saveRosterWithRecord(
+export async function saveRosterInRecordFolder(
   run: Pick<CeremonyContext, 'folder' | 'record'>,
   roster: Roster,
 ): Promise<void> {

@@ -10,7 +10,7 @@ import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts
  */
 
 /** Which set of shares opens the cluster, and what showed it. */
-export interface ValidShareSet {
+export interface OldOrNewSharesVerdict {
   readonly set: 'new' | 'old';
   readonly by: string;
 }
@@ -23,7 +23,7 @@ export interface RotationAttempt {
   readonly events: readonly RecordLine[];
   /** The share that completes the verification may have been sent: from then on nothing is cancelled. */
   readonly lastCallSent: boolean;
-  readonly live: ValidShareSet | undefined;
+  readonly live: OldOrNewSharesVerdict | undefined;
   /** From the last call until it is settled nothing is cancelled: what a leader still holds is the repair. */
   readonly isUnsettled: boolean;
   /** From the last call on until the end, the cluster is this ceremony's: nobody else gets the lock. */
@@ -87,7 +87,7 @@ function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
  * To be called right before the call that may make a rotation take effect: from here on nothing but a 200 counts. In
  * the room the last share is in hand then; remote custodians are only about to be invited.
  */
-export async function recordFinalRotationRequest(
+export async function recordRotationAboutToComplete(
   run: Pick<CeremonyContext, 'record' | 'remote'>,
   { peer, term }: ActiveNodeSession,
 ): Promise<void> {
@@ -126,7 +126,7 @@ export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): bo
   return last?.event === 'check' && last.code === NO_LIVE_SET;
 }
 
-function findRecordedValidSet(events: readonly RecordLine[]): ValidShareSet | undefined {
+function findRecordedValidSet(events: readonly RecordLine[]): OldOrNewSharesVerdict | undefined {
   const found = findRecordedChecks(events, VALID_SHARES_CHECK_CODE).findLast(({ ok }) => ok);
   if (found === undefined) return undefined;
   const { set, by } = found.facts ?? {};

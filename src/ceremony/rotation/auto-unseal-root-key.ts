@@ -1,12 +1,16 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import { mayCountTowardThreshold } from '../remote/custodian-receipt.ts';
+import { mayShareCountTowardThreshold } from '../remote/custodian-receipt.ts';
 import { loadCustodianReceiptsForRotation } from '../remote/custodian-receipt-store.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
-import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
+import {
+  getCurrentRotationAttempt,
+  recordRotationAboutToComplete,
+  wasLastShareEnteredLocally,
+} from './attempt-state.ts';
 import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
 import { collectCurrentShares } from './collect-shares.ts';
 import { type RunOnActiveNode, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
@@ -83,7 +87,7 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
           await assertReadyToCompleteRotation(run, leadership, CANCELLED);
           await ensureRecentSnapshot(run, plan);
         },
-        sending: () => recordFinalRotationRequest(run, leadership),
+        sending: () => recordRotationAboutToComplete(run, leadership),
         refused: () => recordRefused(run),
       },
     }).catch(async (error: unknown) => {
@@ -156,7 +160,7 @@ async function isAuthorised(run: CeremonyContext): Promise<boolean> {
   const attempt = requireRotationAttempt(run);
   if (wasLastShareEnteredLocally(attempt)) return true;
   const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
-  const givers = new Set(receipts.filter(mayCountTowardThreshold).map(({ custodian }) => custodian));
+  const givers = new Set(receipts.filter(mayShareCountTowardThreshold).map(({ custodian }) => custodian));
   return givers.size >= (run.roster?.threshold ?? 1);
 }
 

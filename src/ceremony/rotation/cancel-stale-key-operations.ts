@@ -6,11 +6,11 @@ import { fetchKeyOperationStatus } from '../quorum/key-operation-responses.ts';
 import { formatCancelCommand, cancelKeyOperation } from '../quorum/server-key-operation.ts';
 import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
 import {
-  type PendingOperationScan,
+  type PendingKeyOperationSearchResult,
   OPERATION_STATUS_TIMEOUT_MS,
   findPendingOperations,
   type PendingKeyOperation,
-  withRotationSession,
+  withPeerSessionForRotation,
 } from './pending-key-operations.ts';
 
 const MAX_CHECK_ATTEMPTS = 4;
@@ -65,7 +65,7 @@ const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'server-redirect',
 ]);
 
-async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingOperationScan> {
+async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingKeyOperationSearchResult> {
   for (let looks = 1; ; looks += 1) {
     const look = await findPendingOperations(run);
     const passing = look.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
@@ -110,7 +110,7 @@ async function cancel(
   { peer, what, path, nonce }: PendingKeyOperation,
   why: keyof typeof WHY,
 ): Promise<void> {
-  const cancelled = await withRotationSession(run, peer, async (session) => {
+  const cancelled = await withPeerSessionForRotation(run, peer, async (session) => {
     if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
     if ((await fetchKeyOperationStatus(session, path, OPERATION_STATUS_TIMEOUT_MS)) === undefined) return false;
     throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${peer.name}`, {

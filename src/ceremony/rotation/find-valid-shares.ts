@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
-import { type ValidShareSet, recordNoValidShares, hasSameLeaderSinceLastShare } from './attempt-state.ts';
+import { type OldOrNewSharesVerdict, recordNoValidShares, hasSameLeaderSinceLastShare } from './attempt-state.ts';
 import { runShareDrill } from './share-drill.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
@@ -37,7 +37,7 @@ export async function findValidShareSet(
   run: CeremonyContext,
   plan: RotationPlan,
   leading: RunOnActiveNode,
-): Promise<ValidShareSet> {
+): Promise<OldOrNewSharesVerdict> {
   run.people.say(
     '  The active node no longer has the pending verification of the new shares. Running a drill to find out which shares are valid.',
   );
@@ -86,8 +86,8 @@ async function confirm(
   leading: RunOnActiveNode,
   fresh: ShareSet,
   old: ShareSet,
-): Promise<ValidShareSet> {
-  const byDrill: ValidShareSet = { set: 'new', by: 'a share drill' };
+): Promise<OldOrNewSharesVerdict> {
+  const byDrill: OldOrNewSharesVerdict = { set: 'new', by: 'a share drill' };
   if (plan.purpose !== 'rotate-root-key') return byDrill;
   const attempt = requireRotationAttempt(run);
   if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceLastShare(attempt, leadership)))) return byDrill;

@@ -8,11 +8,11 @@ import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state
 import { collectCurrentShares } from './collect-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
 import {
-  listCustodianKeys,
+  listCustodianPgpKeys,
   requireRotationAttempt,
   getNextShareGenerationNumber,
   type RotationPlan,
-  getNewShareVerifications,
+  getNewShareDecryptionConfirmations,
 } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { withRotationOperation } from './start-and-cancel-rotation.ts';
@@ -45,7 +45,7 @@ export function createCollectSharesStep(plan: RotationPlan): CeremonyStep {
 }
 
 export async function requestNewShares(run: CeremonyContext, plan: RotationPlan): Promise<void> {
-  const keys = listCustodianKeys(plan);
+  const keys = listCustodianPgpKeys(plan);
   const request = {
     shares: plan.shares,
     threshold: plan.threshold,
@@ -77,11 +77,11 @@ export function createSaveSharesStep(plan: RotationPlan): CeremonyStep {
     title: 'save each new share in a separate file, encrypted to its custodian',
     who: 'administrator',
     done: (run) => isIssued(run, plan),
-    run: (run) => fetchSharesFromBackup(run, plan),
+    run: (run) => fetchNewSharesFromRekeyBackup(run, plan),
   };
 }
 
-export async function fetchSharesFromBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+export async function fetchNewSharesFromRekeyBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   if (isIssued(run, plan)) return;
   const attempt = requireRotationAttempt(run);
   return withActiveNodeChangeDetection(run, async (leadership) => {
@@ -92,7 +92,7 @@ export async function fetchSharesFromBackup(run: CeremonyContext, plan: Rotation
         hint: 'Nothing has taken effect, and the old shares are still valid. Cancel the rotation and start a new ceremony.',
       });
     }
-    const shares = listCustodianKeys(plan).map(({ name, fingerprint }) => {
+    const shares = listCustodianPgpKeys(plan).map(({ name, fingerprint }) => {
       const list = backup.shares.get(fingerprint.toLowerCase());
       if (list?.length === 1) return list[0] ?? '';
       throw new QuorateError('server-response', `the server's backup of the new shares has no share for ${name}`);
@@ -117,7 +117,7 @@ function isIssued(run: CeremonyContext, plan: RotationPlan): boolean {
 
 async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares: readonly string[]): Promise<void> {
   const attempt = requireRotationAttempt(run);
-  const issued = listCustodianKeys(plan).map(({ name, fingerprint }, index) => ({
+  const issued = listCustodianPgpKeys(plan).map(({ name, fingerprint }, index) => ({
     who: name,
     pgp: fingerprint,
     file: issuedFile(attempt, name),
@@ -127,14 +127,14 @@ async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares
 }
 
 /** All n custodians read their new share, before the rotation can take effect. */
-export function createDecryptionCheckStep(plan: RotationPlan): CeremonyStep {
+export function createConfirmShareDecryptionStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'prove',
     title: `all ${plan.shares} new custodians decrypt their share and report its fingerprint`,
     who: 'custodians',
     done: (run) => {
       const attempt = getCurrentRotationAttempt(run.events);
-      return attempt !== undefined && getNewShareVerifications(attempt).size === plan.custodians.length;
+      return attempt !== undefined && getNewShareDecryptionConfirmations(attempt).size === plan.custodians.length;
     },
     run: (run) => verifyCustodiansCanDecrypt(run, plan),
   };
@@ -149,5 +149,7 @@ export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: Rot
     single: plan.shares === 1,
     generation: getNextShareGenerationNumber(run),
   }));
-  await collectShareDecryptionProofs(run, issued, () => getNewShareVerifications(requireRotationAttempt(run)));
+  await collectShareDecryptionProofs(run, issued, () =>
+    getNewShareDecryptionConfirmations(requireRotationAttempt(run)),
+  );
 }

@@ -9,7 +9,7 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import { parseKeyOperationStatus } from '../quorum/key-operation-responses.ts';
 import { formatCancelCommand } from '../quorum/server-key-operation.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-import { getActiveDurationMs, LEADER_STABILITY_MS, withPeerSession } from '../cluster/active-node.ts';
+import { getMsSinceBecameActiveNode, MIN_LEADER_TENURE_MS, withPeerSession } from '../cluster/active-node.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 export const OPERATION_STATUS_TIMEOUT_MS = 5000;
@@ -27,7 +27,7 @@ export interface PendingKeyOperation {
   readonly progress: number;
 }
 
-export interface PendingOperationScan {
+export interface PendingKeyOperationSearchResult {
   readonly underWay: readonly PendingKeyOperation[];
   /** Peers that could not be asked, and why: what they hold is unknown. */
   readonly unknown: readonly { readonly peer: string; readonly code: ErrorCode; readonly why: string }[];
@@ -48,9 +48,9 @@ const LEGACY = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' 
  */
 export async function findPendingOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
-): Promise<PendingOperationScan> {
+): Promise<PendingKeyOperationSearchResult> {
   const underWay: PendingKeyOperation[] = [];
-  const unknown: PendingOperationScan['unknown'][number][] = [];
+  const unknown: PendingKeyOperationSearchResult['unknown'][number][] = [];
   const hasNewLeader = await hasRecentLeaderChange(run.cluster.peers);
   await Promise.all(
     run.cluster.peers.map(async (peer) => {
@@ -62,7 +62,7 @@ export async function findPendingOperations(
         return;
       try {
         const look = (): Promise<readonly PendingKeyOperation[]> =>
-          withRotationSession(run, peer, (session) => listPeerOperations(session, hasNewLeader));
+          withPeerSessionForRotation(run, peer, (session) => listPeerOperations(session, hasNewLeader));
         underWay.push(...(await retryWhileRedirected(look, run.signal)));
       } catch (error) {
         rethrowUnexpected(error);
@@ -107,14 +107,14 @@ async function eachOnce(
 async function hasRecentLeaderChange(peers: readonly Peer[]): Promise<boolean> {
   if (peers.length === 1) return false;
   const age = Math.min(...(await Promise.all(peers.map(ageOf))));
-  return age < LEADER_STABILITY_MS || age === Infinity;
+  return age < MIN_LEADER_TENURE_MS || age === Infinity;
 }
 
 /** For how many ms a peer has been leading; Infinity for others. */
 async function ageOf(peer: Peer): Promise<number> {
   try {
     const { isSelf, activeTime } = await peer.leader({ timeout: OPERATION_STATUS_TIMEOUT_MS });
-    return isSelf ? getActiveDurationMs(activeTime) : Infinity;
+    return isSelf ? getMsSinceBecameActiveNode(activeTime) : Infinity;
   } catch (error) {
     rethrowUnexpected(error);
     return Infinity;
@@ -237,7 +237,7 @@ export async function checkNoPendingOperations(
 const TOKEN_REPLICATION_TIMEOUT_MS = 3000;
 
 /** A login on one peer, closed at the end. A token that was made on the leader reaches its standbys a moment later. */
-export async function withRotationSession<T>(
+export async function withPeerSessionForRotation<T>(
   run: Pick<CeremonyContext, 'login' | 'signal'>,
   peer: Peer,
   work: (session: PeerSession) => Promise<T>,

@@ -9,7 +9,7 @@ import {
 import { createRosterForNewShares } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import {
-  COMMON_SCRIPT_FIELDS,
+  COMMON_CEREMONY_SCRIPT_FIELDS,
   type Custodian,
   custodianSchema,
   scriptFilePathSchema,
@@ -46,12 +46,14 @@ export function requireRotationAttempt(run: Pick<CeremonyContext, 'events'>): Ro
 }
 
 /** The key of each custodian, in the order of the script, which is that of the shares. */
-export function listCustodianKeys(plan: RotationPlan): readonly (PgpPublicKeyInfo & { readonly name: string })[] {
+export function listCustodianPgpKeys(plan: RotationPlan): readonly (PgpPublicKeyInfo & { readonly name: string })[] {
   return plan.custodians.map(({ name }) => ({ name, ...requirePgpKey(plan.keys, name) }));
 }
 
 /** The proofs of this attempt's shares, the latest of each custodian. */
-export function getNewShareVerifications(attempt: RotationAttempt): ReadonlyMap<string, RecordedShareDecryption> {
+export function getNewShareDecryptionConfirmations(
+  attempt: RotationAttempt,
+): ReadonlyMap<string, RecordedShareDecryption> {
   return readRecordedShareDecryptions(attempt.events);
 }
 
@@ -65,7 +67,7 @@ export function buildRotatedRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'events'>,
   plan: RotationPlan,
 ): Roster {
-  const entries = buildRosterEntries(plan.custodians, getNewShareVerifications(requireRotationAttempt(run)));
+  const entries = buildRosterEntries(plan.custodians, getNewShareDecryptionConfirmations(requireRotationAttempt(run)));
   // The preflight has named unlisted shares; whoever accepted that goes on.
   if (run.roster !== undefined)
     return createRosterForNewShares(run.roster, entries, { threshold: plan.threshold, leaveUnlisted: true });
@@ -92,7 +94,7 @@ const size = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
 
 /** What the scripts of both rotations have in common. */
 export const ROTATION_SCRIPT_FIELDS = {
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   shares: size,
   threshold: size,
   /** Who will hold the new shares; today's holders are in the roster. */

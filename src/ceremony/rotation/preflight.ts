@@ -234,13 +234,13 @@ export async function runShareRotationPreflight(
   return [
     ...checkThresholdPolicy(shares, threshold, run.policy),
     ...(await runRotationPreflight(run, { purpose, takesEffect: true })),
-    ...checkQuorumHasSshKeys(run),
+    ...checkEnoughCustodiansHaveSshKeys(run),
     ...checkNewCustodiansHaveSshKeys(run, custodians),
   ];
 }
 
 /** Whether custodians who take part remotely can authorise it: only a receipt that they sign shows that they gave their share. */
-export function checkQuorumHasSshKeys({
+export function checkEnoughCustodiansHaveSshKeys({
   remote,
   roster,
 }: Pick<PreflightContext, 'remote' | 'roster'>): readonly PreflightFinding[] {

@@ -9,7 +9,7 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /** The code of its findings. */
-export const VOTERS_CHECK_CODE = 'voters';
+export const RAFT_VOTERS_CHECK_CODE = 'voters';
 const CATCH_UP_TIMEOUT_MS = 10_000;
 const MAX_LAST_CONTACT_MS = 10_000;
 const POLL_INTERVAL_MS = 500;
@@ -52,7 +52,9 @@ export async function checkRaftVoters(
 ): Promise<readonly PreflightFinding[]> {
   const { storageType } = await session.peer.sealStatus({ signal: run.signal });
   if (storageType !== '' && storageType !== 'raft') {
-    return [passedCheck(VOTERS_CHECK_CODE, `storage is ${storageType}: check its health with that backend's tools`)];
+    return [
+      passedCheck(RAFT_VOTERS_CHECK_CODE, `storage is ${storageType}: check its health with that backend's tools`),
+    ];
   }
   const first = await readState(run, session);
   if (!('servers' in first)) return [first];
@@ -69,10 +71,10 @@ export async function checkRaftVoters(
   }
   const count = Object.keys(state.servers).length;
   const fix = count === run.cluster.peers.length ? FIX_LAG : FIX_MEMBERS;
-  if (faults.length > 0) return faults.map((finding) => failedCheck(VOTERS_CHECK_CODE, finding, fix));
+  if (faults.length > 0) return faults.map((finding) => failedCheck(RAFT_VOTERS_CHECK_CODE, finding, fix));
   return [
     passedCheck(
-      VOTERS_CHECK_CODE,
+      RAFT_VOTERS_CHECK_CODE,
       `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`,
     ),
   ];
@@ -87,7 +89,7 @@ async function readState(
   const parsed = v.safeParse(autopilot, getResponseData(reply));
   if (reply.status === 200 && parsed.success) return parsed.output;
   return failedCheck(
-    VOTERS_CHECK_CODE,
+    RAFT_VOTERS_CHECK_CODE,
     `cannot read the Raft autopilot state: ${toResponseError(session.peer.name, `GET ${path}`, reply).message}`,
     `Grant the ceremony token read on ${path}.`,
   );

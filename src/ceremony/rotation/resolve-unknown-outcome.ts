@@ -4,7 +4,7 @@ import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
-import { getCurrentRotationAttempt, type ValidShareSet, recordNoValidShares } from './attempt-state.ts';
+import { getCurrentRotationAttempt, type OldOrNewSharesVerdict, recordNoValidShares } from './attempt-state.ts';
 import { findValidShareSet, type RunOnActiveNode, createNoValidSharesError } from './find-valid-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
@@ -40,7 +40,11 @@ export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonySt
   };
 }
 
-export async function recordValidShareSet(run: CeremonyContext, live: ValidShareSet, finding: string): Promise<void> {
+export async function recordValidShareSet(
+  run: CeremonyContext,
+  live: OldOrNewSharesVerdict,
+  finding: string,
+): Promise<void> {
   await run.record({
     event: 'check',
     code: VALID_SHARES_CHECK_CODE,
@@ -78,7 +82,11 @@ async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
 }
 
 /** Those that went down and are up again get the shares that they want, while all who hold some are there. */
-async function leftSealed(run: CeremonyContext, plan: RotationPlan, live: ValidShareSet): Promise<readonly string[]> {
+async function leftSealed(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  live: OldOrNewSharesVerdict,
+): Promise<readonly string[]> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return [];
   const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
   await tryShareSetsOnSealedPeers(run, live.set === 'new' ? sets : sets.reverse());
@@ -126,12 +134,12 @@ export function warnRotationOutcomeUnknown(
 }
 
 /** Says which set is live. Each outcome is recorded as it comes. */
-function repair(run: CeremonyContext, plan: RotationPlan): Promise<ValidShareSet> {
+function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
   const opened = { without: 0 };
   const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
-  const look = async (): Promise<ValidShareSet> => {
+  const look = async (): Promise<OldOrNewSharesVerdict> => {
     // After a crash of all peers there is no election to wait for.
     const isAllDown = isJustResumed && !(await areEnoughPeersUnsealed(run, 'one'));
     isJustResumed = false;
@@ -153,7 +161,7 @@ async function giveAgain(
   run: CeremonyContext,
   plan: RotationPlan,
   leadership: ActiveNodeSession,
-): Promise<ValidShareSet | undefined> {
+): Promise<OldOrNewSharesVerdict | undefined> {
   const operation = await RotationOperation.on(leadership.session, plan.purpose);
   const held = (await operation.holds(requireRotationAttempt(run).nonce)) ? await operation.verification() : undefined;
   if (held === undefined) return undefined;

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import { saveRosterWithRecord } from '../roster/save.ts';
+import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { type Roster, countShares } from '../roster/schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
@@ -45,7 +45,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       for (const text of LIMITS) await recordAndShowNote(run, text);
       await warnToRotateClusterRootKey(run);
-      await saveRosterWithRecord(run, buildRotatedRoster(run, plan));
+      await saveRosterInRecordFolder(run, buildRotatedRoster(run, plan));
     },
   };
 }

@@ -7,9 +7,13 @@ import {
 } from '../cluster/ceremony-lock-steps.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
-import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './verify-by-restart.ts';
+import {
+  createVerifyKeyByRestartStep,
+  createTestNewSharesStep,
+  unsealPeersWithNewShares,
+} from './verify-by-restart.ts';
 import { createNamespaceUnsealCheckStep } from './namespace-unseal-check.ts';
-import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue-shares.ts';
+import { createCollectSharesStep, createSaveSharesStep, createConfirmShareDecryptionStep } from './issue-shares.ts';
 import type { RotationPlan } from './plan.ts';
 import { createRetireOldSharesStep } from './retire-old-shares.ts';
 import { createResolveRotationOutcomeStep } from './resolve-unknown-outcome.ts';
@@ -23,7 +27,7 @@ export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[]
     createRotationLockStep(plan),
     createCollectSharesStep(plan),
     createSaveSharesStep(plan),
-    createDecryptionCheckStep(plan),
+    createConfirmShareDecryptionStep(plan),
     createRotationSnapshotStep(plan),
     createVerifyNewSharesStep(plan),
     createResolveRotationOutcomeStep(plan),
@@ -34,9 +38,9 @@ export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[]
 }
 
 function proofStep(plan: RotationPlan): CeremonyStep {
-  if (plan.purpose !== 'rotate-root-key') return createNewShareDrillStep(plan);
+  if (plan.purpose !== 'rotate-root-key') return createTestNewSharesStep(plan);
   return plan.namespace === undefined
-    ? createRestartCheckStep(plan)
+    ? createVerifyKeyByRestartStep(plan)
     : createNamespaceUnsealCheckStep(plan, plan.namespace);
 }
 

@@ -18,7 +18,7 @@ type SealTrial =
  * Has the seal of a server on Raft storage encrypt a value now. This says nothing about decryption: several HSMs can
  * open a server that cannot encrypt without all of them, and a replaced key encrypts but opens nothing.
  */
-export async function trySealEncryption(session: PeerSession): Promise<SealTrial> {
+export async function testAutoUnsealEncryption(session: PeerSession): Promise<SealTrial> {
   // The first request of a joining peer. Vault caches the encrypted challenge by id, and would answer a known id
   // without its seal (2.0.1).
   const body = { server_id: `quorate-${randomUUID()}` };
@@ -29,7 +29,7 @@ export async function trySealEncryption(session: PeerSession): Promise<SealTrial
 
 /** That a rotation under a seal of its own will not fail at its end, when people have given their shares. */
 export async function checkSealCanEncrypt(session: PeerSession): Promise<PreflightFinding> {
-  const trial = await trySealEncryption(session);
+  const trial = await testAutoUnsealEncryption(session);
   if (trial.result === 'encrypts') return passedCheck(CODE, 'the seal can encrypt');
   if (trial.result === 'unknown')
     return preflightNotice(CODE, `Could not check whether the seal can encrypt: ${trial.why}`);

@@ -21,7 +21,7 @@ const STATUS_TIMEOUT_MS = 5000;
 const COLD = 'cold';
 
 /** The proof that counts: a peer that knows nothing but its disk opens with the new shares. */
-export function createRestartCheckStep(plan: RotationPlan): CeremonyStep {
+export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
   const which = plan.cold ?? 'one standby';
   return {
     id: 'cold',
@@ -33,7 +33,7 @@ export function createRestartCheckStep(plan: RotationPlan): CeremonyStep {
 }
 
 /** A restart does not need recovery shares: a drill with them is the proof. */
-export function createNewShareDrillStep(plan: RotationPlan): CeremonyStep {
+export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'live',
     title: 'verify the new shares in a drill',

@@ -3,14 +3,19 @@ import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
-import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
+import { requestNewShares, fetchNewSharesFromRekeyBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { recordValidShareSet } from './resolve-unknown-outcome.ts';
 import { ensureRecentSnapshot, takeCeremonySnapshot } from './pre-rotation-snapshot.ts';
 import { collectNewShares } from './collect-shares.ts';
 import { checkRaftVoters } from './raft-voters.ts';
-import { readAcceptedFindings, failedCheck, toErrorDetails, serialisePreflightFinding } from '../preflight/findings.ts';
+import {
+  readOverriddenChecks,
+  failedCheck,
+  findingsToErrorDetails,
+  serialisePreflightFinding,
+} from '../preflight/findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const MAX_ATTEMPTS = 3;
@@ -35,7 +40,7 @@ export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
           // Nothing has taken effect, and what was issued is void: all of it once more.
           run.people.say(`${error.message}. The rotation starts again from the old shares.`);
           await requestNewShares(run, plan);
-          await fetchSharesFromBackup(run, plan);
+          await fetchNewSharesFromRekeyBackup(run, plan);
           await verifyCustodiansCanDecrypt(run, plan);
           await takeCeremonySnapshot(run, plan);
         }
@@ -92,7 +97,7 @@ export async function assertReadyToCompleteRotation(
   for (const finding of [...sealed, ...voters]) {
     await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
   }
-  const accepted = readAcceptedFindings(run.events);
+  const accepted = readOverriddenChecks(run.events);
   const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
   if (unfit.length === 0) return;
   await leadership.check(run);
@@ -100,7 +105,7 @@ export async function assertReadyToCompleteRotation(
     'preflight-failed',
     'the cluster is not healthy, so the final request of the rotation was not sent',
     {
-      faults: toErrorDetails(unfit),
+      faults: findingsToErrorDetails(unfit),
       hint,
     },
   );

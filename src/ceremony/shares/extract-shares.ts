@@ -13,7 +13,11 @@ const MAX_INPUT_BYTES = 64 << 10;
  * Every share of `size` bytes in `text`, each once, in their order. The caller wipes them.
  * Only what stands alone counts, or behind a label, in quotes or in brackets: no stretch of a longer text is ever one.
  */
-export function extractShares(text: Uint8Array, size: number, layers = MAX_BASE64_LAYERS): readonly Uint8Array[] {
+export function extractSharesFromText(
+  text: Uint8Array,
+  size: number,
+  layers = MAX_BASE64_LAYERS,
+): readonly Uint8Array[] {
   if (text.length > MAX_INPUT_BYTES) return [];
   const whole = decodeShares(text, size, layers);
   if (whole.length > 0 || !isLabelled(text)) return whole;
@@ -63,7 +67,7 @@ function decodeShares(text: Uint8Array, size: number, layers: number): readonly 
     if (bytes?.length === size) return [Uint8Array.from(bytes)];
     // Text alone: the bytes of an encrypted message are none.
     const isText = bytes !== undefined && bytes.length > size && bytes.every((one) => one < 0x7f && one > 0x08);
-    return isText && layers > 0 ? extractShares(bytes, size, layers - 1) : [];
+    return isText && layers > 0 ? extractSharesFromText(bytes, size, layers - 1) : [];
   } finally {
     characters.fill(0);
     bytes?.fill(0);

@@ -3,9 +3,9 @@ import { QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import { Secret } from '../../core/secret.ts';
 import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
-import { parsePaperCopy } from '../custodian/paper-copy.ts';
+import { parseSharePaperCopy } from '../custodian/paper-copy.ts';
 import { diagnoseInvalidShare, diagnoseShareSize } from './parse-errors.ts';
-import { extractShares, stripWhitespaceBytes } from './extract-shares.ts';
+import { extractSharesFromText, stripWhitespaceBytes } from './extract-shares.ts';
 
 /** Vault's layout: 32 bytes of data, then one byte x. The only share of a 1 of 1 has no x. */
 const SHARE_BYTES = 33;
@@ -78,8 +78,8 @@ function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint
   const utf8 = tryConvertToUtf8(raw);
   let found: readonly Uint8Array[] = [];
   try {
-    const paper = parsePaperCopy(utf8);
-    found = paper === undefined ? extractShares(utf8, size) : [paper];
+    const paper = parseSharePaperCopy(utf8);
+    found = paper === undefined ? extractSharesFromText(utf8, size) : [paper];
     return use(
       found.filter(({ length }) => length === size),
       utf8,

@@ -8,7 +8,7 @@ import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import { scriptFilePathSchema } from '../engine/script-schema.ts';
 import { findSnapshotRoster } from './find-matching-roster.ts';
-import { describeQuorum, type SnapshotMetadata } from './inspect.ts';
+import { formatThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
 
 /** The entries by which a script names a snapshot and its shares. */
@@ -85,7 +85,7 @@ export async function chooseSnapshot(
 
 export function describeChosenSnapshot({ snapshot, roster, isAssumed }: ChosenSnapshot): string {
   const { path, taken, entries, seal, quorum } = snapshot;
-  const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
+  const shares = `${formatThresholdAndShareCount(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
   const generation =
     roster === undefined ? 'no roster' : `${isAssumed ? 'presumably ' : ''}generation ${roster.generation}`;
   return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${formatUtcMinute(taken)} UTC; ${shares}, ${generation}`;
@@ -106,14 +106,14 @@ export async function recordChosenSnapshot(
 }
 
 /** Returns the facts that `recordChosenSnapshot` has recorded last. */
-export const getRecordedSnapshotFacts = ({
+export const getRecordedSnapshotDetails = ({
   events,
 }: Pick<CeremonyContext, 'events'>): Readonly<Record<string, unknown>> | undefined =>
   findRecordedChecks(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
 
 /** Returns the choice that `recordChosenSnapshot` has recorded. @throws QuorateError `record-invalid` if the file is another. */
 export async function reloadChosenSnapshot(run: CeremonyContext, script: SnapshotScript): Promise<ChosenSnapshot> {
-  const { digest, generation } = getRecordedSnapshotFacts(run) ?? {};
+  const { digest, generation } = getRecordedSnapshotDetails(run) ?? {};
   const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
   if (snapshot.digest !== digest) {
     throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {

@@ -4,10 +4,10 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { writeNewFileWithCallback } from '../../core/files/files.ts';
 import { endpointPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { SEAL_UNAVAILABLE_HINT, trySealEncryption } from '../rotation/seal-encryption-check.ts';
+import { SEAL_UNAVAILABLE_HINT, testAutoUnsealEncryption } from '../rotation/seal-encryption-check.ts';
 import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
 
-export const SNAPSHOT_PATH = endpointPath('downloadSnapshot');
+export const RAFT_SNAPSHOT_API_PATH = endpointPath('downloadSnapshot');
 
 /**
  * Streams a snapshot into a new file, and has `check` read the file back. The file is removed if either fails.
@@ -32,7 +32,10 @@ export function downloadSnapshot<T>(
 }
 
 /** Inspects the cluster's current state by a snapshot that is stored nowhere. @throws as `downloadSnapshot`. */
-export async function inspectLiveSnapshot(session: PeerSession, signal: AbortSignal): Promise<SnapshotMetadata> {
+export async function fetchCurrentSnapshotMetadata(
+  session: PeerSession,
+  signal: AbortSignal,
+): Promise<SnapshotMetadata> {
   const pipe = new PassThrough();
   const sink = (chunk: Uint8Array): Promise<void> =>
     new Promise((resolve) => {
@@ -61,7 +64,7 @@ export async function inspectLiveSnapshot(session: PeerSession, signal: AbortSig
 async function explainCutOff(session: PeerSession, error: unknown): Promise<never> {
   if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;
   const { name } = session.peer;
-  const trial = await trySealEncryption(session);
+  const trial = await testAutoUnsealEncryption(session);
   if (trial.result !== 'fails') {
     throw new QuorateError('server-response', `${name} sent an incomplete snapshot`, {
       hint: `Check the log of ${name}, then try again.`,

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { type Roster, countShares } from '../roster/schema.ts';
-import { describeQuorum, isSameQuorum, type SnapshotMetadata } from './inspect.ts';
+import { formatThresholdAndShareCount, hasSameThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 
 /* Finds out which generation of shares belongs to a snapshot. A rotation replaces the shares, but not in old snapshots. */
 
@@ -10,10 +10,10 @@ const kindOfShares = ({ seal }: Keys): Roster['seal'] => (seal === 'shamir' ? 's
 
 export const rosterMatchesSnapshot = (roster: Roster, keys: Keys): boolean =>
   roster.seal === kindOfShares(keys) &&
-  isSameQuorum({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
+  hasSameThresholdAndShareCount({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
 
 /** What is known about a snapshot's shares, the most reliable source first. */
-export interface SnapshotRosterHints {
+export interface SnapshotRosterSearchCriteria {
   /** The roster or the generation that the user named. */
   readonly named?: Roster | undefined;
   readonly generation?: number | undefined;
@@ -32,7 +32,7 @@ export interface SnapshotRosterHints {
  */
 export function findSnapshotRoster(
   snapshot: Keys & Pick<SnapshotMetadata, 'taken'>,
-  clues: SnapshotRosterHints,
+  clues: SnapshotRosterSearchCriteria,
 ): Roster | undefined {
   const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
   if (named !== undefined) {
@@ -117,7 +117,7 @@ function createRosterMismatchError(keys: Keys, mismatch: string): QuorateError {
   const kind = keys.seal === 'shamir' ? 'unseal' : 'recovery';
   return new QuorateError(
     'roster-invalid',
-    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, but ${mismatch}`,
+    `the snapshot has ${formatThresholdAndShareCount(keys.quorum)} ${kind} shares, but ${mismatch}`,
     {
       hint: 'Check that the snapshot is from this cluster, and pass the roster from the time of the snapshot with --roster FILE.',
     },

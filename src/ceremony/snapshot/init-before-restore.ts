@@ -4,17 +4,17 @@ import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { INIT_TIMEOUT_MS } from '../kinds/init/initialise.ts';
 import { requireActivePeer } from '../cluster/active-node.ts';
-import type { ShareQuorum } from './inspect.ts';
+import type { ThresholdAndShareCount } from './inspect.ts';
 
 /**
  * Returns the number of throwaway shares, which is also their threshold. It differs from the snapshot's number, because
  * a sealed peer tells no more about its seal than how many shares it wants.
  */
-export const choosePreRestoreShareCount = (snapshot: ShareQuorum | undefined): number =>
+export const chooseTemporaryInitShareCount = (snapshot: ThresholdAndShareCount | undefined): number =>
   snapshot?.shares === 1 ? 2 : 1;
 
 /** A root session, the unseal shares (none with auto-unseal) and the cluster id. */
-export interface PreRestoreInitKeys {
+export interface TemporaryInitKeys {
   readonly session: PeerSession;
   readonly shares: readonly Secret[];
   readonly clusterId: string;
@@ -24,15 +24,15 @@ export interface PreRestoreInitKeys {
  * The keys of a cluster that exists for some seconds, because only an unsealed server restores a snapshot. They live in
  * memory alone, and open nothing once the snapshot is applied.
  */
-export class PreRestoreInitialisation {
-  held: PreRestoreInitKeys | undefined;
+export class TemporaryInitForRestore {
+  held: TemporaryInitKeys | undefined;
 
   /** Initialises and unseals an empty server, and waits until it is active. @throws QuorateError as `Peer.initialise`. */
   async initialise(
     { signal }: Pick<CeremonyContext, 'signal'>,
     peer: Peer,
     { size, opensItself }: { readonly size: number; readonly opensItself: boolean },
-  ): Promise<PreRestoreInitKeys> {
+  ): Promise<TemporaryInitKeys> {
     const request = { shares: size, threshold: size, recovery: opensItself };
     const reply = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
     try {

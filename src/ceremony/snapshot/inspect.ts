@@ -6,14 +6,15 @@ import { compareVersions, type ServerProduct } from '../../vault/cluster/server-
 import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
 
 /** How many shares exist, and how many of them are needed. */
-export interface ShareQuorum {
+export interface ThresholdAndShareCount {
   readonly shares: number;
   readonly threshold: number;
 }
 
-export const describeQuorum = ({ shares, threshold }: ShareQuorum): string => `${threshold} of ${shares}`;
+export const formatThresholdAndShareCount = ({ shares, threshold }: ThresholdAndShareCount): string =>
+  `${threshold} of ${shares}`;
 
-export const isSameQuorum = (one: ShareQuorum, other: ShareQuorum): boolean =>
+export const hasSameThresholdAndShareCount = (one: ThresholdAndShareCount, other: ThresholdAndShareCount): boolean =>
   one.shares === other.shares && one.threshold === other.threshold;
 
 /** What a snapshot tells without any key. */
@@ -30,7 +31,7 @@ export interface SnapshotMetadata extends SnapshotArchiveMetadata {
   /** `shamir`, or the type of the auto-unseal seal. */
   readonly seal: string;
   /** Of the unseal shares, or with auto-unseal of the recovery shares. Both are 0 where there are none. */
-  readonly quorum: ShareQuorum;
+  readonly quorum: ThresholdAndShareCount;
   /** Equal in two snapshots only if the same shares belong to both. It also changes with a new root key. */
   readonly keyId: string;
   /** Two snapshots that have one of these in common are of the same cluster. */

@@ -22,8 +22,8 @@ import {
   recordSnapshotDecrypted,
 } from './collect-snapshot-shares.ts';
 import type { TemporaryServerSealConfig, TemporaryServer } from './temporary-server.ts';
-import { PreRestoreInitialisation, choosePreRestoreShareCount } from './init-before-restore.ts';
-import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
+import { TemporaryInitForRestore, chooseTemporaryInitShareCount } from './init-before-restore.ts';
+import { FORCE_RESTORE_API_PATH, uploadSnapshot } from './upload.ts';
 
 /*
  * An ordinary unsealed copy of a cluster revokes production's leases, rotates its database passwords, appends to its
@@ -31,7 +31,7 @@ import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
  * is only ever decrypted in recovery mode, where a server starts no engine, no audit device and no cluster listener.
  */
 
-export interface OpenSnapshotRequest {
+export interface SnapshotRecoveryModeOptions {
   readonly snapshot: SnapshotFile;
   readonly flavour: ServerProduct;
   readonly seal?: TemporaryServerSealConfig | undefined;
@@ -44,9 +44,9 @@ export interface OpenSnapshotRequest {
  * Opens a snapshot with its shares on a temporary server, records that, and calls `use` with a recovery token.
  * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`, `server-error`.
  */
-export async function withOpenSnapshot<T>(
+export async function withSnapshotOnTemporaryServer<T>(
   run: CeremonyContext,
-  request: OpenSnapshotRequest,
+  request: SnapshotRecoveryModeOptions,
   use: (session: PeerSession) => Promise<T>,
 ): Promise<T> {
   const { snapshot, flavour, set, held } = request;
@@ -76,11 +76,11 @@ export async function withOpenSnapshot<T>(
 }
 
 async function load(run: CeremonyContext, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
-  const throwaway = new PreRestoreInitialisation();
+  const throwaway = new TemporaryInitForRestore();
   try {
-    const size = choosePreRestoreShareCount(snapshot.quorum);
+    const size = chooseTemporaryInitShareCount(snapshot.quorum);
     const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
-    await uploadSnapshot(run, held.session, FORCE_RESTORE_PATH, snapshot);
+    await uploadSnapshot(run, held.session, FORCE_RESTORE_API_PATH, snapshot);
     if (await waitForSnapshotApplied(run, server.peer, held, () => server.assertRunning())) return;
     throw new QuorateError('program-failed', 'the temporary server did not apply the snapshot', {
       hint: 'Make sure that TMPDIR has free space of three times the unpacked snapshot.',
@@ -135,7 +135,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
 
 async function recordOpened(
   run: CeremonyContext,
-  { set, held, snapshot }: OpenSnapshotRequest,
+  { set, held, snapshot }: SnapshotRecoveryModeOptions,
   server: string,
 ): Promise<void> {
   const holders = held.list.map(({ admission, share }) => admission.holder ?? `x ${share.x}`);
@@ -150,7 +150,10 @@ async function recordOpened(
 /** The code of the finding that this machine can open a snapshot. */
 export const TEMPORARY_SERVER_CHECK_CODE = 'temporary-server';
 
-export async function checkTemporaryServer(run: PreflightContext, flavour: ServerProduct): Promise<PreflightFinding> {
+export async function checkCanStartTemporaryServer(
+  run: PreflightContext,
+  flavour: ServerProduct,
+): Promise<PreflightFinding> {
   if (run.remote !== undefined) {
     const finding = 'remote custodians cannot reach a temporary server on this machine';
     return failedCheck(

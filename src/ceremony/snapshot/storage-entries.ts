@@ -7,7 +7,7 @@ export interface StorageEntry {
 }
 
 /** Far above Raft's `max_entry_size`, which is 1 MiB by default. It bounds the memory that a damaged length can claim. */
-export const MAX_ENTRY_BYTES = 256 << 20;
+export const MAX_STORAGE_ENTRY_BYTES = 256 << 20;
 const MAX_LENGTH_BYTES = 5;
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -46,7 +46,8 @@ export class StorageEntryParser {
   #readLength(byte: number): void {
     this.#length += (byte & 0x7f) * 0x80 ** this.#lengthBytes;
     this.#lengthBytes += 1;
-    if (this.#length > MAX_ENTRY_BYTES || this.#lengthBytes > MAX_LENGTH_BYTES) throw new MalformedProtobufError();
+    if (this.#length > MAX_STORAGE_ENTRY_BYTES || this.#lengthBytes > MAX_LENGTH_BYTES)
+      throw new MalformedProtobufError();
     if (byte >= 0x80) return;
     if (this.#length === 0) throw new MalformedProtobufError();
     this.#missing = this.#length;

@@ -7,7 +7,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readFileChunks } from './inspect.ts';
 
 /** Restores a snapshot that the server's current seal cannot verify. */
-export const FORCE_RESTORE_PATH = endpointPath('forceRestoreSnapshot');
+export const FORCE_RESTORE_API_PATH = endpointPath('forceRestoreSnapshot');
 
 /** The default `http_read_timeout` of both servers is 30 s. A client that is cut off may not get to read why. */
 const NEAR_READ_TIMEOUT_MS = 25_000;

@@ -3,7 +3,7 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { tryFetchSealStatus } from '../cluster/peer-status.ts';
-import type { PreRestoreInitKeys } from './init-before-restore.ts';
+import type { TemporaryInitKeys } from './init-before-restore.ts';
 
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
@@ -26,7 +26,7 @@ const AUTO_UNSEAL_TIMEOUT_MS = 60_000;
 export async function waitForSnapshotApplied(
   run: Pick<CeremonyContext, 'signal' | 'people'>,
   peer: Peer,
-  held: PreRestoreInitKeys,
+  held: TemporaryInitKeys,
   assertRunning?: () => Promise<void>,
 ): Promise<boolean> {
   let since = Date.now();
@@ -92,7 +92,7 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
 async function opens(
   run: Pick<CeremonyContext, 'signal'>,
   peer: Peer,
-  { shares }: PreRestoreInitKeys,
+  { shares }: TemporaryInitKeys,
 ): Promise<boolean | undefined> {
   try {
     let sealed = true;

@@ -88,7 +88,7 @@ export async function resetUnsealProgress(
   }
 }
 
-export function joinPeerNames(targets: readonly Pick<PeerUnsealState, 'peer'>[]): string {
+export function formatPeerNameList(targets: readonly Pick<PeerUnsealState, 'peer'>[]): string {
   return targets.map(({ peer }) => peer.name).join(', ');
 }
 

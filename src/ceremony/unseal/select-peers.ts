@@ -48,7 +48,7 @@ export async function selectPeersToUnseal(
       ),
     };
   }
-  const peer = createNamespacePeer(run, namespace);
+  const peer = createActiveNodeClientForNamespace(run, namespace);
   try {
     const seal = await peer.sealStatus({ signal: run.signal });
     if (!seal.initialised) return { sealed: [], away: [{ peer, why: 'the namespace does not exist' }] };
@@ -84,7 +84,10 @@ export async function waitForNamespaceStandbys(
 }
 
 /** The namespace as if it were one peer: whichever leads answers for it, and takes the shares. */
-export function createNamespacePeer(run: Pick<CeremonyContext, 'cluster' | 'signal'>, namespace: string): Peer {
+export function createActiveNodeClientForNamespace(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  namespace: string,
+): Peer {
   const [first] = run.cluster.peers;
   if (first === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return {

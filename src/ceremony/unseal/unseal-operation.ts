@@ -1,7 +1,11 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../quorum/quorum-operation-types.ts';
+import type {
+  ShareSubmissionResponse,
+  QuorumOperation,
+  ShareSubmissionProgress,
+} from '../quorum/quorum-operation-types.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 
 /** What counts of a peer's status. */
@@ -43,14 +47,14 @@ export class PeerUnsealOperation implements QuorumOperation {
     this.#options = options;
   }
 
-  async status(): Promise<QuorumStatus> {
+  async status(): Promise<ShareSubmissionProgress> {
     const { signal } = this.#options;
     this.seal = await this.#peer.sealStatus({ signal });
     return this.standing;
   }
 
   /** By what the peer last said. */
-  get standing(): QuorumStatus {
+  get standing(): ShareSubmissionProgress {
     const { sealed, nonce, progress, threshold } = this.seal;
     const state = !sealed ? 'complete' : this.#hadLast && progress === 0 ? 'opening' : 'collecting';
     return { state, nonce, progress, required: threshold };

@@ -3,7 +3,7 @@ import { promptForShare, type SubmittedShare, type SharePrompt } from '../shares
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { formatShareProgress, createWrongSharesError } from '../quorum/share-collection-options.ts';
 import { listAcceptedShares } from '../quorum/started-key-operations.ts';
-import { withShareSetPrompts } from '../quorum/share-set.ts';
+import { createContextPromptingForShares } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
 import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
 import { submitShareToPeer } from './submit-share.ts';
@@ -13,7 +13,7 @@ import {
   describePeerUnsealState,
   resetUnsealProgress,
   type UnsealFailure,
-  joinPeerNames,
+  formatPeerNameList,
   createPeerUnsealState,
   findSharesRejectedByAllPeers,
   type SealedPeer,
@@ -42,7 +42,7 @@ export async function unsealPeers(
 ): Promise<readonly UnsealFailure[]> {
   const { kept, absent = [], migrate, set } = options;
   if (whole.remote !== undefined && kept === undefined) return unsealRemotely(whole, whole.remote, peers, options);
-  const run = withShareSetPrompts(whole, set);
+  const run = createContextPromptingForShares(whole, set);
   const call = { migrate, signal: run.signal };
   const targets = [
     ...peers.map(({ peer, seal }) => createPeerUnsealState(peer, seal, call)),
@@ -161,7 +161,7 @@ async function giveToAll(
   }
   const listed = wrong.every(({ dead }) => dead.has(given.admission.fingerprint ?? ''));
   await run.people.refused(
-    listed ? createOutdatedRosterError(joinPeerNames(wrong)) : createWrongSharesError(joinPeerNames(wrong)),
+    listed ? createOutdatedRosterError(formatPeerNameList(wrong)) : createWrongSharesError(formatPeerNameList(wrong)),
   );
 }
 

@@ -1,7 +1,7 @@
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-status.ts';
-import { joinPeerNames, type PeerUnsealState, type ShareCountCheck } from './peer-unseal-state.ts';
+import { formatPeerNameList, type PeerUnsealState, type ShareCountCheck } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
@@ -63,7 +63,7 @@ export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: read
   if (opening.length === 0) return;
   const [verb, whose] = opening.length === 1 ? ['has', 'its'] : ['have', 'their'];
   await run.people.progress(
-    `${joinPeerNames(opening)} ${verb} ${whose} shares and ${opening.length === 1 ? 'is' : 'are'} joining`,
+    `${formatPeerNameList(opening)} ${verb} ${whose} shares and ${opening.length === 1 ? 'is' : 'are'} joining`,
     (update) =>
       Promise.all(
         opening.map(async (target) => {
@@ -71,7 +71,7 @@ export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: read
           const seal = await pollSeal(run, target.peer, timeout, (one) => !one.sealed);
           settleOpening(run, target, seal);
           const left = opening.filter(({ state }) => state === 'opening');
-          if (left.length > 0) update(`waiting for ${joinPeerNames(left)}`);
+          if (left.length > 0) update(`waiting for ${formatPeerNameList(left)}`);
         }),
       ),
   );
@@ -100,7 +100,7 @@ export async function waitUntilPeersJoinedRaft(
   run: CeremonyContext,
   targets: readonly PeerUnsealState[],
 ): Promise<void> {
-  await run.people.progress(`waiting for ${joinPeerNames(targets)} to join`, () =>
+  await run.people.progress(`waiting for ${formatPeerNameList(targets)} to join`, () =>
     Promise.all(
       targets.map(async (target) => {
         const seal = await pollSeal(run, target.peer, RAFT_JOIN_TIMEOUT_MS, (one) => one.initialised);

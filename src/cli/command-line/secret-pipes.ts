@@ -8,7 +8,7 @@ const PIPE_OPTION = /^--(?:share|pin)-(fd|file)(?:=(.*))?$/;
  * asking for a passphrase at the same terminal. Output would overwrite its dialog, and when Node exits it restores the
  * terminal's echo, which shows the passphrase.
  */
-export async function waitForSecretPipes(words: readonly string[], cwd: string): Promise<void> {
+export async function waitForPipedSecretInputs(words: readonly string[], cwd: string): Promise<void> {
   for (const [index, word] of words.entries()) {
     const [, kind, value = words[index + 1] ?? ''] = PIPE_OPTION.exec(word) ?? [];
     if (kind === 'file') await waitForPipe(resolve(cwd, value));

@@ -51,7 +51,7 @@ const VAULT_ONLY_COMMANDS = [
 ];
 
 /** The refusal of a command of `bao` and `vault` that quorate does not know by that name, and what does the same. */
-export function suggestForVaultCommand(argv: readonly string[]): QuorateError | undefined {
+export function suggestEquivalentOfVaultCommand(argv: readonly string[]): QuorateError | undefined {
   const [first = '', second = ''] = argv.filter((word) => !word.startsWith('-'));
   const name = OPERATOR_SUBCOMMANDS.includes(first) ? `operator ${first}` : first;
   const known = [`${name} ${second}`, name].find((one) => Object.hasOwn(VAULT_COMMAND_EQUIVALENTS, one));

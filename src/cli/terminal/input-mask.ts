@@ -107,7 +107,7 @@ interface HiddenAnswerHistory {
   has(text: string): boolean;
 }
 
-export function createHiddenAnswerHistory(): HiddenAnswerHistory {
+export function createEnteredSecretHistory(): HiddenAnswerHistory {
   const key = randomBytes(32);
   const seen = new Set<string>();
   const digest = (text: string): string => createHmac('sha256', key).update(text.trim()).digest('base64');
@@ -120,7 +120,7 @@ export function createHiddenAnswerHistory(): HiddenAnswerHistory {
 }
 
 /** Why an answer in free words is not taken at once: it may be a secret that went astray. */
-export function checkAnswerForSecret(text: string, hidden: HiddenAnswerHistory): string | undefined {
+export function checkPromptAnswerForSecret(text: string, hidden: HiddenAnswerHistory): string | undefined {
   if (hidden.has(text))
     return 'Not accepted: that is a secret you entered at an earlier hidden prompt. Answer this question instead.';
   if (mayContainSecret(text)) return 'Not accepted: that looks like a share or a token. Rephrase your answer.';

@@ -56,7 +56,7 @@ export async function retryIfUserConfirms<T>(
 }
 
 /** Returns an ssh-keygen that announces each signature, and offers another try after a wrong passphrase. */
-export function withSigningPrompts(
+export function withSshPassphrasePrompts(
   terminal: Terminal & { readonly cwd: string },
   sshKeygen: SshKeygen,
   { owner, object }: PassphrasePromptDetails,

@@ -8,10 +8,10 @@ import { createPasteReader, type PasteReader } from './paste-reader.ts';
 import { resolveUserEnteredPath, type ShellVariables } from './shell-path.ts';
 import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
 import {
-  createHiddenAnswerHistory,
+  createEnteredSecretHistory,
   createVisibleInputLengthCheck,
   looksLikePassword,
-  checkAnswerForSecret,
+  checkPromptAnswerForSecret,
   maskInput,
 } from './input-mask.ts';
 
@@ -39,7 +39,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
   const interactive = stdin.isTTY && stderr.isTTY;
   if (interactive) ignoreClosedTerminalErrors(stdin);
   const hush = createEchoSuppressor(stdin);
-  const hidden = createHiddenAnswerHistory();
+  const hidden = createEnteredSecretHistory();
   let pasting: PasteReader | undefined;
   let patience = 0;
 
@@ -91,7 +91,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     const done = final ?? (expected === 'words' ? String : (text: string) => maskInput(text, known));
     let doubted: string | undefined;
     const doubt = (text: string): string | undefined => {
-      const why = checkAnswerForSecret(text, hidden);
+      const why = checkPromptAnswerForSecret(text, hidden);
       if (why !== undefined || !looksLikePassword(text) || text === doubted) return why;
       doubted = text;
       return 'That looks like a password. If it is not, enter it again.';

@@ -50,10 +50,12 @@ const added = (line: string): string => `+ ${line}`;
  * Whether the server has what was written, in its own form: durations become seconds, text lists become arrays, a
  * list of policies is sorted, and what was not written may have been filled in.
  */
-export function matchesServerValue(written: unknown, read: unknown): boolean {
+export function writtenValueMatchesVault(written: unknown, read: unknown): boolean {
   if (isDeepStrictEqual(written, read)) return true;
   if (isObject(written))
-    return isObject(read) && Object.entries(written).every(([key, value]) => matchesServerValue(value, read[key]));
+    return (
+      isObject(read) && Object.entries(written).every(([key, value]) => writtenValueMatchesVault(value, read[key]))
+    );
   if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(asSet(written), asSet(read));
   if (typeof written === 'string' && typeof read === 'number') return seconds(written) === read;
   // As Go writes a duration: `72h0m0s`.
@@ -65,18 +67,23 @@ export function matchesServerValue(written: unknown, read: unknown): boolean {
 }
 
 /**
- * `matchesServerValue` for one field of an object, where it is known what else servers make of it (OpenBao 2.7.2, Vault 1.14.0).
+ * `writtenValueMatchesVault` for one field of an object, where it is known what else servers make of it (OpenBao 2.7.2, Vault 1.14.0).
  * @param fields all that was read.
  */
-export function matchesServerField(key: string, written: unknown, fields: Readonly<Record<string, unknown>>): boolean {
+export function writtenFieldMatchesVault(
+  key: string,
+  written: unknown,
+  fields: Readonly<Record<string, unknown>>,
+): boolean {
   const read = fields[key];
   if (key.endsWith('_bound_cidrs')) return areSameNetworks(asSet(written), asSet(read));
-  if (LOWERCASED_FIELDS.has(key)) return matchesServerValue(members(written, toLowerCase), members(read, toLowerCase));
+  if (LOWERCASED_FIELDS.has(key))
+    return writtenValueMatchesVault(members(written, toLowerCase), members(read, toLowerCase));
   // A rate limit's, where it is that of a mount.
-  if (key === 'path') return matchesServerValue(members(written, withoutSlash), members(read, withoutSlash));
+  if (key === 'path') return writtenValueMatchesVault(members(written, withoutSlash), members(read, withoutSlash));
   const version = key === 'type' ? /^kv-v([12])$/.exec(String(written))?.[1] : undefined;
-  if (version !== undefined) return read === 'kv' && matchesServerValue({ version }, fields['options']);
-  return matchesServerValue(written, read);
+  if (version !== undefined) return read === 'kv' && writtenValueMatchesVault({ version }, fields['options']);
+  return writtenValueMatchesVault(written, read);
 }
 
 /** Lists of a token role. */

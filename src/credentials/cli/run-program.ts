@@ -7,8 +7,8 @@ import { toShellExitStatus } from '../../core/programs/child-job.ts';
 import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
 import { Secret } from '../../core/secret.ts';
 import type { CredentialProvider } from '../credential.ts';
-import { buildEnvironment } from '../environment.ts';
-import { JobAuthenticator } from '../login.ts';
+import { buildChildProcessEnvironment } from '../environment.ts';
+import { JobVaultLogin } from '../login.ts';
 import { PrivateFolder } from '../private-temp-folder.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../run-with-credentials.ts';
@@ -116,7 +116,7 @@ export async function runProgram(
         // The variables that quorate logs in with are known only after the login.
         const callers = await context.programEnvironment(options['keep-token'] === true);
         const inherited = options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers;
-        env = buildEnvironment(inherited, credentials, plain, (name) => {
+        env = buildChildProcessEnvironment(inherited, credentials, plain, (name) => {
           if (!ignored.has(name)) warn(`${name} in the env file is ignored, because it would override a credential`);
           ignored.add(name);
         });
@@ -151,11 +151,11 @@ export async function runProgram(
   }
 }
 
-/** All logins of a run share the cluster's connections, and `JobAuthenticator` revokes them. */
-async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobAuthenticator> {
+/** All logins of a run share the cluster's connections, and `JobVaultLogin` revokes them. */
+async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobVaultLogin> {
   const { peers, auth } = await context.cluster(choice);
   const options = { unchecked: true, lasting: true, refusals: new Map() };
   const logIn = (signal?: AbortSignal): ReturnType<CommandContext['atLeader']> =>
     context.atLeader(peers, (peer) => context.login(peer, auth, { ...options, signal }), signal);
-  return new JobAuthenticator(await logIn(), logIn, context.output.warn);
+  return new JobVaultLogin(await logIn(), logIn, context.output.warn);
 }

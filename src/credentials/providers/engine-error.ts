@@ -1,6 +1,6 @@
 import type { QuorateError } from '../../core/errors.ts';
 import type { VaultResponse } from '../../vault/cluster/peer.ts';
-import { isNoRouteResponse, toResponseError } from '../../vault/responses/errors.ts';
+import { isUnmountedPathResponse, toResponseError } from '../../vault/responses/errors.ts';
 import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 
 /**
@@ -14,7 +14,7 @@ export function secretsEngineError(
   hint?: string,
 ): QuorateError {
   const missing = `No secrets engine is mounted at ${mount}. Enable it (see docs/exec.md), or prefix the role with the correct mount, such as team/${mount}/${role}.`;
-  return toResponseError('the server', request, reply, isNoRouteResponse(reply) ? missing : hint);
+  return toResponseError('the server', request, reply, isUnmountedPathResponse(reply) ? missing : hint);
 }
 
 /** Returns the hint that names the policy rule for a request. */

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { VaultRequestOptions, VaultResponse } from '../../vault/cluster/peer.ts';
-import { isNoRouteResponse, toResponseError } from '../../vault/responses/errors.ts';
+import { isUnmountedPathResponse, toResponseError } from '../../vault/responses/errors.ts';
 import {
   type ResponseFields,
   getResponseData,
@@ -25,10 +25,10 @@ import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import { describeRevocation } from '../revoke.ts';
-import type { SecretSelector } from '../secret-selector.ts';
+import type { SecretFieldSelector } from '../secret-selector.ts';
 import { missingCapabilityHint } from './engine-error.ts';
 import {
-  createSecretEnvAndFileWriter,
+  createSecretFieldExporter,
   toSecretFields,
   type SelectedSecretFields,
   selectSecretFields,
@@ -40,14 +40,14 @@ export interface VaultPathCredentialSpec {
   readonly path: string;
   /** The query of a read, or the body of a write. */
   readonly parameters: Readonly<Record<string, string>>;
-  readonly selectors: readonly SecretSelector[];
+  readonly selectors: readonly SecretFieldSelector[];
   readonly isWatched: boolean;
 }
 
 /** Groups selectors by path and parameters: an access key and its secret key must come from one request. */
 export function groupSecretSelectorsByPath(
   operation: VaultPathCredentialSpec['operation'],
-  selectors: readonly SecretSelector[],
+  selectors: readonly SecretFieldSelector[],
   isWatched: boolean,
 ): readonly VaultPathCredentialSpec[] {
   return [...Map.groupBy(selectors, ({ path }) => path)].map(([target, group]) => {
@@ -87,7 +87,7 @@ export function createVaultPathCredentialProvider(
   const { operation, path, parameters, selectors } = spec;
   const { session } = context.login;
   const { idempotencyKey } = context;
-  const deliver = createSecretEnvAndFileWriter(context.folder);
+  const deliver = createSecretFieldExporter(context.folder);
   const select = (data: ResponseFields): SelectedSecretFields =>
     selectSecretFields(selectors, new Map(), () => toSecretFields(data));
   const method = operation === 'read' ? 'GET' : 'POST';
@@ -197,7 +197,7 @@ async function assertNoToken(parent: VaultTokenSession, path: string, reply: Vau
 
 function explainRefusal({ operation, path }: VaultPathCredentialSpec, reply: VaultResponse): string {
   if (reply.status === 403) return missingCapabilityHint(path, operation === 'read' ? 'read' : 'update');
-  if (isNoRouteResponse(reply)) {
+  if (isUnmountedPathResponse(reply)) {
     return `No secrets engine is mounted at that path. List the mounts with ${getVaultCliName()} secrets list.`;
   }
   return `Check the role's name. ${getVaultCliName()} path-help ${path} shows the operations (--read or --write) and parameters.`;

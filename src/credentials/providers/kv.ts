@@ -10,10 +10,10 @@ import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import type { SecretSelector, VariableTemplate } from '../secret-selector.ts';
+import type { SecretFieldSelector, EnvValueWithSecretReferences } from '../secret-selector.ts';
 import { missingCapabilityHint } from './engine-error.ts';
 import {
-  createSecretEnvAndFileWriter,
+  createSecretFieldExporter,
   toSecretFields,
   type SecretFields,
   type SelectedSecretFields,
@@ -21,9 +21,9 @@ import {
 } from './secret-fields.ts';
 
 export interface KvSecretProviderSpec {
-  readonly selectors: readonly SecretSelector[];
+  readonly selectors: readonly SecretFieldSelector[];
   /** From env files and the environment, by variable. Selectors win over them. */
-  readonly templates: ReadonlyMap<string, VariableTemplate>;
+  readonly templates: ReadonlyMap<string, EnvValueWithSecretReferences>;
   readonly isWatched: boolean;
 }
 
@@ -35,14 +35,14 @@ export function createKvSecretProvider(
   context: CredentialProviderContext,
 ): CredentialProvider {
   const reader = new KvReader(context.login.session);
-  const deliver = createSecretEnvAndFileWriter(context.folder);
-  const identify = ({ path, version = 0 }: SecretSelector): string => `${version}:${path}`;
+  const deliver = createSecretFieldExporter(context.folder);
+  const identify = ({ path, version = 0 }: SecretFieldSelector): string => `${version}:${path}`;
   const references = [...templates.values()].flat().filter((part) => typeof part !== 'string');
   // Each secret is read once, so that its fields are of one version.
   const secrets = [...new Map([...references, ...selectors].map((one) => [identify(one), one])).values()];
 
   const readAll = async (options: VaultRequestOptions): Promise<SelectedSecretFields> => {
-    const read = async (one: SecretSelector): Promise<[string, SecretFields]> => [
+    const read = async (one: SecretFieldSelector): Promise<[string, SecretFields]> => [
       identify(one),
       await reader.read(one, options),
     ];
@@ -77,7 +77,7 @@ class KvReader {
   }
 
   /** @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a version of a KV version 1 secret. */
-  async read({ path, version }: SecretSelector, options: VaultRequestOptions): Promise<SecretFields> {
+  async read({ path, version }: SecretFieldSelector, options: VaultRequestOptions): Promise<SecretFields> {
     const { mount, isVersioned } = await this.#findStore(path, options);
     if (!isVersioned && version !== undefined) {
       throw new QuorateError('usage', `cannot select a version of ${path}: ${mount} is a KV version 1 engine`);

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { computeLifetimeFromExpiry, type CredentialProvider, type RevocationResult } from '../credential.ts';
-import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
+import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { readRoleOptionSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,
@@ -23,7 +23,7 @@ export function createPkiCertificateProvider(
 ): CredentialProvider {
   const { mount, role } = spec;
   const { session } = context.login;
-  const form = readRoleSetting(spec, 'as') ?? 'files';
+  const form = readRoleOptionSetting(spec, 'as') ?? 'files';
   if (form !== 'files' && form !== 'variables') {
     throw new QuorateError('usage', '--cert takes as=files (default) or as=variables');
   }
@@ -58,7 +58,7 @@ export function createPkiCertificateProvider(
     const folder = form === 'files' ? await context.folder() : undefined;
     path ??= folder?.reserve('tls');
     const reserved = path ?? '';
-    const issued = await issueIdempotently<IssuedCertificate>(key, {
+    const issued = await issueCredentialIdempotently<IssuedCertificate>(key, {
       async restore({ certificate, chain, key: pem }) {
         if (previous !== undefined) return undefined;
         if (typeof certificate !== 'string' || typeof chain !== 'string' || typeof pem !== 'string') return undefined;

@@ -4,10 +4,10 @@ import { QuorateError } from '../../core/errors.ts';
 import type { JobCredential } from '../credential.ts';
 import type { PrivateFolder } from '../private-temp-folder.ts';
 import {
-  deriveVariableName,
+  deriveEnvVariableName,
   type SecretReference,
-  type SecretSelector,
-  type VariableTemplate,
+  type SecretFieldSelector,
+  type EnvValueWithSecretReferences,
 } from '../secret-selector.ts';
 
 /** A secret's fields as text. Other values than strings are JSON. */
@@ -27,9 +27,9 @@ export interface SelectedSecretFields {
 
 /** Fills selectors and templates. A later selector wins over an earlier one. @throws QuorateError `server-error`, `usage`. */
 export function selectSecretFields(
-  selectors: readonly SecretSelector[],
-  templates: ReadonlyMap<string, VariableTemplate>,
-  lookUp: (selector: SecretSelector) => SecretFields,
+  selectors: readonly SecretFieldSelector[],
+  templates: ReadonlyMap<string, EnvValueWithSecretReferences>,
+  lookUp: (selector: SecretFieldSelector) => SecretFields,
 ): SelectedSecretFields {
   const variables = new Map<string, string>();
   const files = new Map<string, string | Uint8Array>();
@@ -56,7 +56,7 @@ export function selectSecretFields(
   for (const selector of selectors) {
     for (const field of selector.field === undefined ? lookUp(selector).keys() : [selector.field]) {
       const reference = { ...selector, field };
-      const name = selector.name ?? deriveVariableName(reference);
+      const name = selector.name ?? deriveEnvVariableName(reference);
       if (selector.isFile === true) files.set(name, read(reference));
       else variables.set(name, readText(reference));
     }
@@ -84,7 +84,7 @@ function missingField({ path, field }: SecretReference, fields: readonly string[
 }
 
 /** Returns a function that turns a selection into a credential's variables and files. Each selection reuses the paths. */
-export function createSecretEnvAndFileWriter(
+export function createSecretFieldExporter(
   folder: () => Promise<PrivateFolder>,
 ): (selection: SelectedSecretFields) => Promise<Pick<JobCredential, 'delivery' | 'variables' | 'secrets' | 'install'>> {
   let path: string | undefined;

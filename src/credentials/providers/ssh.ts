@@ -1,7 +1,7 @@
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import { Secret } from '../../core/secret.ts';
 import { type CredentialIssueOptions, computeLifetimeFromExpiry, type CredentialProvider } from '../credential.ts';
-import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
+import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import type { PrivateSshAgent } from './ssh-agent.ts';
@@ -40,7 +40,7 @@ export function createSshCertificateProvider(
       ...signed,
       ...(await inspectSshCertificate(run, signed.certificate)),
     });
-    const identity = await issueIdempotently<Identity>(key, {
+    const identity = await issueCredentialIdempotently<Identity>(key, {
       async restore({ key: pem, certificate }) {
         if (previous !== undefined || typeof pem !== 'string' || typeof certificate !== 'string') return undefined;
         const stored = await inspect({ key: Secret.fromText(pem), certificate });

@@ -2,9 +2,9 @@ import { buildVaultClientEnv } from '../../vault/cluster/environment-variables.t
 import { formatProxyUrlWithCredentials } from '../../vault/http/proxy.ts';
 import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../vault/auth/token-lifecycle.ts';
 import type { CredentialProvider } from '../credential.ts';
-import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
+import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../credential-provider-context.ts';
-import { AutoRenewer } from '../renewer.ts';
+import { TokenOrLeaseRenewer } from '../renewer.ts';
 import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import {
   wipeTransitToken,
@@ -34,7 +34,7 @@ export function createTransitTokenProvider(
   const key = IdempotencyKey.forRole(login.session, spec, context.idempotencyKey);
 
   return async ({ previous, ...options }) => {
-    const token = await issueIdempotently<TransitToken>(key, {
+    const token = await issueCredentialIdempotently<TransitToken>(key, {
       async restore({ token: text }) {
         if (previous !== undefined || typeof text !== 'string') return undefined;
         const stored = await loadAndRenewTransitToken(login.session, text, ttlMs, options);
@@ -48,7 +48,7 @@ export function createTransitTokenProvider(
     });
     // A rejected renewal does not prove that the token has ended, so the revocation uses the last confirmed expiry.
     let confirmedExpiry = token.expiresAt;
-    const renewer = new AutoRenewer({
+    const renewer = new TokenOrLeaseRenewer({
       subject: `the token for ${keyName}`,
       expiresAt: token.expiresAt,
       ...(token.isFinal ? { firstDelayMs: Infinity } : {}),

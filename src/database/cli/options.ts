@@ -2,7 +2,7 @@ import { parseDurationOption } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isTokenLike } from '../../core/secret-detection.ts';
 import type { DatabaseAddress } from '../drivers/database.ts';
-import type { VariableMapping, VariablePresetName, CredentialFieldName } from '../output/fields.ts';
+import type { EnvVariableToFieldMap, DatabaseEnvPresetName, CredentialFieldName } from '../output/fields.ts';
 
 export const databaseCaOption = {
   'database-ca': {
@@ -16,7 +16,7 @@ export const databaseMountOption = {
 } as const;
 
 /** Options that say which variables hold what, and where the database is. */
-export const databaseVariableOptions = {
+export const databaseEnvVariableOptions = {
   preset: {
     value: 'NAME',
     repeat: true,
@@ -84,15 +84,15 @@ export function parseDatabaseMount(mount = 'database'): string {
 }
 
 /** Undefined where neither presets nor names were given: the database's own kind decides. @throws QuorateError `usage`. */
-export async function parseVariableMapping(values: {
+export async function parseEnvVariableMapping(values: {
   readonly preset?: readonly string[];
   readonly env?: readonly string[];
-}): Promise<VariableMapping | undefined> {
+}): Promise<EnvVariableToFieldMap | undefined> {
   const { preset = [], env = [] } = values;
   if (preset.length === 0 && env.length === 0) return undefined;
-  const { VARIABLE_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/fields.ts');
+  const { DATABASE_ENV_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/fields.ts');
   const mapping: Record<string, CredentialFieldName> = {};
-  for (const name of preset) Object.assign(mapping, VARIABLE_PRESETS[name as VariablePresetName]);
+  for (const name of preset) Object.assign(mapping, DATABASE_ENV_PRESETS[name as DatabaseEnvPresetName]);
   for (const one of env) {
     const [, name, field] = /^([A-Za-z_][A-Za-z0-9_]*)=([a-z-]+)$/.exec(one) ?? [];
     const source = CREDENTIAL_FIELD_NAMES.find((known) => known === field);
@@ -107,9 +107,11 @@ export async function parseVariableMapping(values: {
 }
 
 /** What programs of a kind of database read; nothing where the database is not known. */
-export async function getDefaultVariableMapping(target: DatabaseAddress | undefined): Promise<VariableMapping> {
+export async function getDefaultEnvVariableMapping(
+  target: DatabaseAddress | undefined,
+): Promise<EnvVariableToFieldMap> {
   if (target === undefined) return {};
-  const { VARIABLE_PRESETS } = await import('../output/fields.ts');
-  const { pg: postgresql, mysql, redis, mongodb } = VARIABLE_PRESETS;
+  const { DATABASE_ENV_PRESETS } = await import('../output/fields.ts');
+  const { pg: postgresql, mysql, redis, mongodb } = DATABASE_ENV_PRESETS;
   return { postgresql, mysql, redis, mongodb }[target.engine];
 }

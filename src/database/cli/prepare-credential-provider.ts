@@ -7,7 +7,7 @@ import { assertNoConflictingMyCnf } from '../output/environment.ts';
 import type { CredentialFileKind } from '../output/credential-files.ts';
 import { createDatabaseCredentialProvider, type DatabaseCredentialSpec } from '../credential-provider.ts';
 import { type DatabaseAddressOptionValues, resolveDatabaseAddressForExec } from './resolve-database-address.ts';
-import { getDefaultVariableMapping, parseVariableMapping } from './options.ts';
+import { getDefaultEnvVariableMapping, parseEnvVariableMapping } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** The options of `db exec`, or the settings of one `exec --db`. */
@@ -28,7 +28,7 @@ export async function prepareDatabaseCredentialProvider(
 ): Promise<(run: ExecCredentialProviderContext) => CredentialProvider> {
   const { file, prefix = '', prove = false } = options;
   const descriptor = parseDescriptor(options);
-  const mapping = await parseVariableMapping(options);
+  const mapping = await parseEnvVariableMapping(options);
   if (file !== undefined && mapping !== undefined) {
     context.output.warn(
       `--preset and --env have no effect with --file: the credential for ${role} is passed only in the file`,
@@ -54,7 +54,8 @@ export async function prepareDatabaseCredentialProvider(
       prove,
       onReceipt,
       target: place.target,
-      mapping: async (target) => mapping ?? (descriptor === undefined ? await getDefaultVariableMapping(target) : {}),
+      mapping: async (target) =>
+        mapping ?? (descriptor === undefined ? await getDefaultEnvVariableMapping(target) : {}),
       file: file === undefined ? undefined : { kind: file as CredentialFileKind, folder: place.folder },
       async place() {
         const target = proveAt ?? (await place.target);

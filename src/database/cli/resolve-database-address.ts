@@ -6,8 +6,8 @@ import type { DatabaseAddress } from '../drivers/database.ts';
 import type { CredentialFolder } from '../output/credential-files.ts';
 import {
   assertOutputOptionsMatchDatabase,
-  type VariableMapping,
-  variablesNeedDatabaseAddress,
+  type EnvVariableToFieldMap,
+  envVariablesNeedDatabaseAddress,
   type CredentialFieldName,
 } from '../output/fields.ts';
 import {
@@ -17,7 +17,7 @@ import {
   parseDatabaseAddress,
 } from '../database-address.ts';
 import { findLibpqClientCertificate, resolveDatabaseTlsFiles } from './connection-options.ts';
-import { getDefaultVariableMapping } from './options.ts';
+import { getDefaultEnvVariableMapping } from './options.ts';
 
 /** The options that say where a database is, and what a program is to know of it. */
 export interface DatabaseAddressOptionValues {
@@ -34,7 +34,7 @@ interface TargetSearch {
   readonly mount: string;
   readonly role: string;
   /** Undefined where the database's own kind decides. */
-  readonly mapping: VariableMapping | undefined;
+  readonly mapping: EnvVariableToFieldMap | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -83,7 +83,7 @@ export async function resolveDatabaseAddress(
   }
   const logsIn = prove && values['prove-at'] === undefined;
   if (logsIn) requireSingleHost(target);
-  const names = isData ? {} : (mapping ?? (await getDefaultVariableMapping(target)));
+  const names = isData ? {} : (mapping ?? (await getDefaultEnvVariableMapping(target)));
   const isTold = Object.values(names).some((one) => !PLAIN.includes(one));
   // Clients of Redis have no common word for an authority: only quorate itself has a use for it.
   const isOfUse = logsIn || ((isWhole || isTold) && (target.engine !== 'redis' || adopt !== undefined));
@@ -120,7 +120,7 @@ export function resolveDatabaseAddressForExec(
       createCredentialFolder(context.env, context.output.warn),
     ));
   const look = async (): Promise<DatabaseAddress | undefined> => {
-    const isOnlyLogin = mapping !== undefined && !variablesNeedDatabaseAddress(mapping) && file === undefined;
+    const isOnlyLogin = mapping !== undefined && !envVariablesNeedDatabaseAddress(mapping) && file === undefined;
     const isData = fd !== undefined && mapping === undefined;
     if ((isOnlyLogin || isData) && values.prove !== true && values.target === undefined) return undefined;
     return resolveDatabaseAddress(context, values, search, {

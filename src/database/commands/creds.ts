@@ -7,7 +7,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
-import type { VariableMapping } from '../output/fields.ts';
+import type { EnvVariableToFieldMap } from '../output/fields.ts';
 import type { SecretSink } from '../../core/files/secret-file-writer.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -16,10 +16,10 @@ import type { resolveDatabaseAddress } from '../cli/resolve-database-address.ts'
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
-  getDefaultVariableMapping,
-  parseVariableMapping,
+  getDefaultEnvVariableMapping,
+  parseEnvVariableMapping,
   databaseMountOption,
-  databaseVariableOptions,
+  databaseEnvVariableOptions,
 } from '../cli/options.ts';
 
 const FORMATS = ['json', 'yaml', 'env', 'url', 'pgpass', 'my.cnf', 'github', 'gitlab', 'dotenv'] as const;
@@ -28,7 +28,7 @@ type Format = (typeof FORMATS)[number];
 const options = {
   'format': { value: 'FORMAT', choices: FORMATS, description: 'output format (default: json)' },
   ...databaseMountOption,
-  ...databaseVariableOptions,
+  ...databaseEnvVariableOptions,
   'output': { value: 'FILE', short: 'o', description: 'write the credential to this new file (mode 0600)' },
   'fd': { value: 'N', description: 'write the credential to this open file descriptor' },
   'show': { description: 'print the credential even if standard output is a terminal' },
@@ -62,7 +62,7 @@ export const command = defineCommand({
     const mount = parseDatabaseMount(values.mount);
     parseDatabaseRoleName(role);
     const format = resolveFormat(context, values);
-    const mapping = await parseVariableMapping(values);
+    const mapping = await parseEnvVariableMapping(values);
     const sink = await openSink(context, values, format);
     let receipt: SecretSink | undefined;
     let failed = true;
@@ -182,7 +182,7 @@ async function renderCredential(
   credential: DatabaseCredential,
   target: DatabaseAddress | undefined,
   format: Format,
-  mapping: VariableMapping | undefined,
+  mapping: EnvVariableToFieldMap | undefined,
 ): Promise<Secret> {
   if (format === 'json' || format === 'yaml') {
     const { username, password, lease } = credential;
@@ -204,9 +204,9 @@ async function renderCredential(
     import('../output/formats.ts'),
     import('../output/fields.ts'),
   ]);
-  const login = mapping ?? (await getDefaultVariableMapping(target));
+  const login = mapping ?? (await getDefaultEnvVariableMapping(target));
   // A later step revokes it by its id.
-  const names: VariableMapping =
+  const names: EnvVariableToFieldMap =
     format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
   return Secret.fromText(renderCredentialText(format, toCredentialFields(credential, target), names));
 }
@@ -238,8 +238,8 @@ async function issueOnly(
   try {
     return await issueDatabaseCredential(caller, mount, role, { signal });
   } catch (error) {
-    const { retryIssueWithChildToken } = await import('../retry-with-child-token.ts');
-    return retryIssueWithChildToken(caller, mount, role, { signal }, error);
+    const { retryCredentialRequestWithChildToken } = await import('../retry-with-child-token.ts');
+    return retryCredentialRequestWithChildToken(caller, mount, role, { signal }, error);
   }
 }
 

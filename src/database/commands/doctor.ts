@@ -3,7 +3,7 @@ import { checkDatabaseRole } from '../doctor/check-role.ts';
 import type { TokenLifetime } from '../doctor/ttl-checks.ts';
 import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphaned-users.ts';
 import { type DatabaseSession, type DatabaseAddress, createIdentifierQuoter } from '../drivers/database.ts';
-import type { RoleTemplateName } from '../doctor/privileges.ts';
+import type { DatabaseRoleTemplateName } from '../doctor/privileges.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
@@ -21,7 +21,7 @@ import {
 } from '../cli/options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
-const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly RoleTemplateName[];
+const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly DatabaseRoleTemplateName[];
 
 const options = {
   ...databaseMountOption,
@@ -94,7 +94,7 @@ export const command = defineCommand({
 
 /** What the role should be able to do; and as the setup file has them, the database's authority and who may use the role. */
 interface RoleExpectations {
-  readonly expectation: RoleTemplateName | undefined;
+  readonly expectation: DatabaseRoleTemplateName | undefined;
   readonly ca?: string | undefined;
   readonly logins?: readonly TokenLifetime[];
 }

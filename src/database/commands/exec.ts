@@ -5,19 +5,19 @@ import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
-import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
+import { addReplacedLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
   databaseExecOptions,
   databaseMountOption,
-  databaseVariableOptions,
+  databaseEnvVariableOptions,
 } from '../cli/options.ts';
 import { prepareDatabaseCredentialProvider } from '../cli/prepare-credential-provider.ts';
 
 const options = {
   ...databaseMountOption,
-  ...databaseVariableOptions,
+  ...databaseEnvVariableOptions,
   ...databaseExecOptions,
   'fd': { value: 'N', description: 'pass the credential as JSON on this file descriptor instead of variables' },
   'on-expiry': {
@@ -80,7 +80,7 @@ export const command = defineCommand({
       receipt({ reports: [report] }) {
         if (last === undefined || report === undefined)
           throw new QuorateError('bug', 'the program finished, but no revocation result was recorded');
-        return addEarlierLeasesToReport(last, report);
+        return addReplacedLeasesToReport(last, report);
       },
     });
   },

@@ -1,5 +1,5 @@
 import type { VaultSession } from '../vault-session.ts';
-import type { IdempotencyKeyRevocation } from '../idempotency.ts';
+import type { RevocationByIdempotencyKeyResult } from '../idempotency.ts';
 import { revokeDatabaseLease } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
 import type { RevokeRetryOptions } from '../../credentials/revoke.ts';
@@ -28,7 +28,7 @@ const options = {
   ...loginOption,
 } as const;
 
-interface Row extends IdempotencyKeyRevocation {
+interface Row extends RevocationByIdempotencyKeyResult {
   /** The server did not know the lease: a mistyped id must not look like a revoked credential. */
   readonly unknown?: true;
 }

@@ -9,14 +9,14 @@ import { logInToCluster } from '../../cli/log-in.ts';
 import type { VaultSession } from '../vault-session.ts';
 import {
   type DatabaseConnectionConfig,
-  findConnectionRole,
+  findRoleForDatabaseConnection,
   getEnableScramCommand,
   readDatabaseConnection,
 } from '../connection.ts';
 import {
-  findSameAccountConnections,
-  type SameAccountConnection,
-  assertAccountNotShared,
+  findConnectionsSharingDatabaseAccount,
+  type ConnectionSharingDatabaseAccount,
+  assertDatabaseAccountNotShared,
 } from '../root/shared-account.ts';
 import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate-root-password.ts';
 import { connectAsSecondAdmin } from '../root/second-admin.ts';
@@ -163,10 +163,10 @@ async function assertNoOtherConnectionUsesAccount(
   {
     connection,
     described,
-  }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly SameAccountConnection[] },
+  }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly ConnectionSharingDatabaseAccount[] },
 ): Promise<void> {
-  const { found, unseen } = await findSameAccountConnections(caller, connection, { signal: context.signal });
-  await assertAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
+  const { found, unseen } = await findConnectionsSharingDatabaseAccount(caller, connection, { signal: context.signal });
+  await assertDatabaseAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
   if (unseen.length === 0) return;
   context.output.warn(
     `this token may not read ${unseen.join(', ')}: any database connection there that also uses ${connection.username} would be locked out`,
@@ -175,7 +175,7 @@ async function assertNoOtherConnectionUsesAccount(
 
 interface Described {
   /** Connections of setup files with the same account. */
-  readonly described: readonly SameAccountConnection[];
+  readonly described: readonly ConnectionSharingDatabaseAccount[];
   /** The authority that the connection's own setup file names. */
   readonly ca: string | undefined;
 }
@@ -190,7 +190,7 @@ async function readSetups(
     import('../setup/schema.ts'),
     import('../setup/select-engine.ts'),
   ]);
-  const described: SameAccountConnection[] = [];
+  const described: ConnectionSharingDatabaseAccount[] = [];
   let own: string | undefined;
   for (const file of files) {
     const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, file));
@@ -210,7 +210,7 @@ async function roleFor(
   connection: DatabaseConnectionConfig,
 ): Promise<string> {
   if (role !== undefined) return parseDatabaseRoleName(role);
-  const found = await findConnectionRole(caller, connection, context.signal);
+  const found = await findRoleForDatabaseConnection(caller, connection, context.signal);
   if (found !== undefined) return found;
   throw new QuorateError(
     'usage',

@@ -16,8 +16,8 @@ import { diffResources } from '../../vault/setup/diff.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../cli/run-setup.ts';
-import { recordPlannedSetupChanges } from '../../cli/record-setup-changes.ts';
+import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/run-setup.ts';
+import { recordPlannedVaultChanges } from '../../cli/record-setup-changes.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
@@ -74,14 +74,14 @@ export const command = defineCommand({
         session,
         changes,
         leftovers,
-        announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate db setup', paths),
+        announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate db setup', paths),
         also: ({ kind }) => {
           if (kind !== 'connection') return undefined;
           const again = password !== undefined;
           return { data: { verify_connection: true, ...(again ? { password } : {}) }, again };
         },
       };
-      return await runSetup(context, {
+      return await applyVaultSetupFile(context, {
         targets: [target],
         check: values.check === true,
         yes: values.yes === true,

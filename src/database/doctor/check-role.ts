@@ -3,8 +3,8 @@ import { errorFinding, type Finding, okFinding, warningFinding } from '../../cor
 import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
 import { requiresClientCertificate, withMongodbAuthSource } from '../database-address.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
-import { openSessionMonitor } from '../verify-revoked.ts';
-import { revocationKeepsDefiners } from '../mysql-accounts.ts';
+import { openDatabaseSessionMonitor } from '../verify-revoked.ts';
+import { revocationSqlPreservesMysqlDefiners } from '../mysql-accounts.ts';
 import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
 import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './ttl-checks.ts';
 import {
@@ -15,7 +15,7 @@ import {
   filterOrphanedUsers,
 } from './orphaned-users.ts';
 import { checkRevocationOfTableOwner, buildPostgresqlChecks } from './postgresql.ts';
-import { checkDefinerAfterRevocation, buildMysqlChecks } from './mysql.ts';
+import { checkMysqlObjectsSurviveRevocation, buildMysqlChecks } from './mysql.ts';
 import { checkMongodbPrivileges } from './mongodb.ts';
 import { checkRedisPrivileges } from './redis.ts';
 import {
@@ -74,7 +74,8 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
             findings.push(...evaluateSqlPrivileges(rights, request.expectation));
             users ??= await listDynamicUsers(request, connection, target, session);
             findings.push(...(await checkDatabaseServer(request, connection, { live, target, credential, session })));
-            const leaveOwn = target.engine === 'postgresql' ? checkRevocationOfTableOwner : checkDefinerAfterRevocation;
+            const leaveOwn =
+              target.engine === 'postgresql' ? checkRevocationOfTableOwner : checkMysqlObjectsSurviveRevocation;
             await leaveOwn(request, { live, target, credential, session, rights }, findings);
           }
         } finally {
@@ -149,7 +150,7 @@ async function checkDatabaseServer(
     session,
     admin: administrator,
     migrates: expectation === 'migration',
-    keepsDefiners: revocationKeepsDefiners(live.revocation),
+    keepsDefiners: revocationSqlPreservesMysqlDefiners(live.revocation),
     openOther: (database) => databases.open({ ...target, database }, credential.username, credential.password),
     pattern: getConnectionUsernamePattern(connection, target.engine),
   });
@@ -199,7 +200,7 @@ async function checkRevocation(
   { target, credential, hasEntered }: Ending,
   findings: Finding[],
 ): Promise<void> {
-  const witness = await openSessionMonitor(databases, target, credential);
+  const witness = await openDatabaseSessionMonitor(databases, target, credential);
   try {
     const { tries } = await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
     findings.push(

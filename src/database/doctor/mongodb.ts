@@ -1,7 +1,11 @@
 import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
 import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
 import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
-import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './privileges.ts';
+import {
+  reportPrivilegesAsExpected,
+  type DatabaseRoleTemplateName,
+  reportExpectedPrivilegesMissing,
+} from './privileges.ts';
 
 const FIX = 'Check the roles in the creation statement:';
 
@@ -9,7 +13,7 @@ const FIX = 'Check the roles in the creation statement:';
 export async function checkMongodbPrivileges(
   session: DatabaseSession,
   database: string,
-  expectation: RoleTemplateName | undefined,
+  expectation: DatabaseRoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
   const { may, databases, hasCluster } = await readMongodbPrivileges(session);
   const [reads, writes, changes] = [may('find', database), may('insert', database), may('collMod', database)];
@@ -39,7 +43,7 @@ export async function checkMongodbPrivileges(
     );
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
-  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
+  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
   if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add read.`));
   if (expectation === 'read-only' && writes)
     findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} grant only read.`));
@@ -55,7 +59,7 @@ export async function checkMongodbPrivileges(
     );
   if (expectation === 'migration' && !changes)
     findings.push(errorFinding('ddl', 'the migration role cannot change collections', `${FIX} add dbAdmin.`));
-  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
+  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
 }
 
 /** @throws QuorateError `database-denied` when the session may not see them. */

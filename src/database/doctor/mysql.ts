@@ -1,14 +1,14 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
-import { revocationKeepsDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
+import { revocationSqlPreservesMysqlDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
   type DatabaseDoctorCheckContext,
   type DatabaseDoctorRequest,
-  leftoverObjectWarning,
-  reportDroppedUserSessions,
-  type DatabaseServerChecks,
+  undroppedTestObjectWarning,
+  reportOpenSessionsOfDeletedUsers,
+  type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './shared-check-types.ts';
@@ -19,7 +19,7 @@ export function buildMysqlChecks({
   admin,
   pattern,
   keepsDefiners,
-}: DatabaseDoctorCheckContext): DatabaseServerChecks {
+}: DatabaseDoctorCheckContext): NamedDatabaseChecks {
   return {
     'other databases': () => otherDatabases(session),
     'views and routines of dropped users': () =>
@@ -89,7 +89,7 @@ async function brokenObjects(
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = nameOf(definer);
-    const about = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
+    const about = createCheckIdForObject('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
@@ -110,7 +110,7 @@ async function sessionsWithoutUser(admin: DatabaseSession): Promise<readonly Fin
        AND user NOT IN ('system user', 'event_scheduler', 'unauthenticated user') ORDER BY 1`,
   );
   const ids = rows.map((row) => String(row['id']));
-  return reportDroppedUserSessions(ids, 'As an administrator, run KILL for each session.');
+  return reportOpenSessionsOfDeletedUsers(ids, 'As an administrator, run KILL for each session.');
 }
 
 interface Made {
@@ -123,7 +123,7 @@ interface Made {
  * Has the user make a view and a procedure, as a migration does, and uses them once its lease is revoked: in MariaDB and
  * MySQL they work with the rights of whoever made them, and fail for everybody when that user is gone.
  */
-export async function checkDefinerAfterRevocation(
+export async function checkMysqlObjectsSurviveRevocation(
   request: DatabaseDoctorRequest,
   own: LoggedInTestUser,
   findings: Finding[],
@@ -131,7 +131,7 @@ export async function checkDefinerAfterRevocation(
   const { live, target, credential, session, rights } = own;
   const [schema] = rights.makes;
   if (request.expectation !== 'migration' || schema === undefined) return;
-  if (revocationKeepsDefiners(live.revocation)) {
+  if (revocationSqlPreservesMysqlDefiners(live.revocation)) {
     // To try it would leave a user behind.
     findings.push(
       okFinding(
@@ -166,7 +166,7 @@ export async function checkDefinerAfterRevocation(
       for (const { kind, use } of made) if (!(await canExecuteSql(next, use))) broken.push(kind);
       for (const { kind } of made) {
         if (!(await canExecuteSql(next, `DROP ${kind.toUpperCase()} ${name}`)))
-          findings.push(leftoverObjectWarning(kind, name));
+          findings.push(undroppedTestObjectWarning(kind, name));
       }
       findings.push(
         broken.length === 0

@@ -1,6 +1,6 @@
 import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/database.ts';
 import { escapeRegExp } from '../../core/escape-regexp.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { listMysqlDefiners } from '../mysql-accounts.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
@@ -144,7 +144,7 @@ export function reportOrphanedUsers(
 ): readonly Finding[] {
   if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((one) => {
-    const about = createNamedCheckId('user', one.name);
+    const about = createCheckIdForObject('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
     const state = one.hasSession ? ', and has an open session' : one.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${since}${state}`;

@@ -1,14 +1,14 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
   type DatabaseDoctorCheckContext,
   type DatabaseDoctorRequest,
-  leftoverObjectWarning,
-  reportDroppedUserSessions,
-  type DatabaseServerChecks,
+  undroppedTestObjectWarning,
+  reportOpenSessionsOfDeletedUsers,
+  type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './shared-check-types.ts';
@@ -18,7 +18,7 @@ const quote = createIdentifierQuoter('postgresql');
 /** So many other databases are logged in to. */
 const MAX_OTHER_DATABASES = 10;
 
-export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): DatabaseServerChecks {
+export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedDatabaseChecks {
   const { session, migrates } = check;
   return {
     'other databases': () => otherDatabases(check),
@@ -52,7 +52,7 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
       if (schema === undefined) continue;
       findings.push(
         warningFinding(
-          createNamedCheckId('other-database', name),
+          createCheckIdForObject('other-database', name),
           `the role can also create tables in schema ${schema} of that database; a user that creates one cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
@@ -80,7 +80,7 @@ async function blockedUsers({ session, pattern }: DatabaseDoctorCheckContext): P
       const things = formatCount(Number(row['things']), 'object', 'objects');
       const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
       return errorFinding(
-        createNamedCheckId('blocked-user', name),
+        createCheckIdForObject('blocked-user', name),
         `the user cannot be revoked, because it ${has} in the database ${place}`,
         `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
@@ -91,7 +91,7 @@ async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly F
   const rows = await session.query(
     `SELECT pid::text AS id FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL ORDER BY 1`,
   );
-  return reportDroppedUserSessions(
+  return reportOpenSessionsOfDeletedUsers(
     rows.map((row) => String(row['id'])),
     "As an administrator, run SELECT pg_terminate_backend(pid) for each. Make the role's revocation statements terminate sessions, as those of quorate db setup do.",
   );
@@ -126,7 +126,7 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warningFinding(createNamedCheckId('new-tables', place), text, defaults(owner, place, readers));
+    return warningFinding(createCheckIdForObject('new-tables', place), text, defaults(owner, place, readers));
   });
 }
 
@@ -148,7 +148,7 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
-    return warningFinding(createNamedCheckId('new-tables', place), text, defaults(owner, place, quote(reader)));
+    return warningFinding(createCheckIdForObject('new-tables', place), text, defaults(owner, place, quote(reader)));
   });
 }
 
@@ -204,7 +204,7 @@ export async function checkRevocationOfTableOwner(
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
     // The failed revocation may have ended the session, not the login: it is undone as a whole.
-    await drop(credential, 'as itself').catch(() => findings.push(leftoverObjectWarning('table', table)));
+    await drop(credential, 'as itself').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
     return;
   }
   findings.push(okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
@@ -213,7 +213,7 @@ export async function checkRevocationOfTableOwner(
     signal: request.signal,
   });
   try {
-    await drop(another, 'as it logs in').catch(() => findings.push(leftoverObjectWarning('table', table)));
+    await drop(another, 'as it logs in').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
   } finally {
     another.password.wipe();
     await revokeDatabaseLease(request.caller, another.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });

@@ -6,7 +6,7 @@ import { CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import type { DatabaseSetupRole } from '../setup/schema.ts';
 
 /** What a role is for, in the words of the setup's templates: it says what it must be able to do, and what it must not. */
-export type RoleTemplateName = DatabaseSetupRole['template'];
+export type DatabaseRoleTemplateName = DatabaseSetupRole['template'];
 
 /** What a credential turned out to be able to do. Tables as `schema.table`. */
 export interface SqlPrivileges {
@@ -170,7 +170,7 @@ const FIX_MAKE =
 /** What the role should and should not be able to do, against what it can. */
 export function evaluateSqlPrivileges(
   rights: SqlPrivileges,
-  expectation: RoleTemplateName | undefined,
+  expectation: DatabaseRoleTemplateName | undefined,
 ): readonly Finding[] {
   const { reads, writes, makes, drops, powers } = rights;
   const can = `reads ${count(reads)}, writes ${count(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : list(makes)}`;
@@ -181,7 +181,7 @@ export function evaluateSqlPrivileges(
       "Remove the privilege from the role's group or its creation statements.",
     ),
   );
-  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
+  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
   if (expectation === 'read-only' && reads.length === 0) {
     findings.push(
       errorFinding(
@@ -212,13 +212,13 @@ export function evaluateSqlPrivileges(
       errorFinding('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
     );
   }
-  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
+  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
 }
 
-export const privilegesMatchFinding = (expectation: RoleTemplateName, can: string): Finding =>
+export const reportPrivilegesAsExpected = (expectation: DatabaseRoleTemplateName, can: string): Finding =>
   okFinding('rights', `as expected of a ${expectation} role: it ${can}`);
 
-export const privilegesUnspecifiedFinding = (can: string): Finding =>
+export const reportExpectedPrivilegesMissing = (can: string): Finding =>
   warningFinding(
     'rights',
     `the role ${can}; its expected privileges were not specified`,

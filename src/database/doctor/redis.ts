@@ -2,7 +2,11 @@ import { randomBytes } from 'node:crypto';
 import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding } from '../../core/finding.ts';
-import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './privileges.ts';
+import {
+  reportPrivilegesAsExpected,
+  type DatabaseRoleTemplateName,
+  reportExpectedPrivilegesMissing,
+} from './privileges.ts';
 
 /** What a credential of Redis or Valkey turned out to be able to do. */
 interface RedisPrivileges {
@@ -52,7 +56,7 @@ async function mayRun(session: DatabaseSession, command: string, values: readonl
 /** What the role should and should not be able to do, against what it can. */
 export async function checkRedisPrivileges(
   session: DatabaseSession,
-  expectation: RoleTemplateName | undefined,
+  expectation: DatabaseRoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
   const { reads, writes, powers } = await probeRedisPrivileges(session);
   const findings: Finding[] = powers.map((power) =>
@@ -63,7 +67,7 @@ export async function checkRedisPrivileges(
     ),
   );
   const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
-  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
+  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
   if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
     findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} remove +@write.`));
@@ -71,7 +75,7 @@ export async function checkRedisPrivileges(
   if (expectation !== 'read-only' && !writes) {
     findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX} add +@write.`));
   }
-  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
+  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
 }
 
 const FIX = 'Check the ACL rules in the creation statement:';

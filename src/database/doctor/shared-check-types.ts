@@ -6,7 +6,7 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { diagnoseMissingRole } from '../diagnose-credential-failure.ts';
 import type { TokenLifetime, RoleTtls } from './ttl-checks.ts';
-import type { RoleTemplateName, SqlPrivileges } from './privileges.ts';
+import type { DatabaseRoleTemplateName, SqlPrivileges } from './privileges.ts';
 import type { UsernamePattern } from './orphaned-users.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
@@ -16,7 +16,7 @@ export interface DatabaseDoctorRequest {
   readonly role: string;
   readonly databases: DatabaseConnector;
   readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseAddress>;
-  readonly expectation: RoleTemplateName | undefined;
+  readonly expectation: DatabaseRoleTemplateName | undefined;
   /** Seconds. */
   readonly jobLength: number | undefined;
   /** Those that the setup describes for the role. */
@@ -45,7 +45,7 @@ export interface DatabaseDoctorCheckContext {
 }
 
 /** By what each one looks at, for a warning where the database does not allow it. */
-export type DatabaseServerChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
+export type NamedDatabaseChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
 
 interface ServerRole extends RoleTtls {
   readonly connection: string;
@@ -84,7 +84,7 @@ export interface LoggedInTestUser {
   readonly rights: SqlPrivileges;
 }
 
-export const leftoverObjectWarning = (kind: string, name: string): Finding =>
+export const undroppedTestObjectWarning = (kind: string, name: string): Finding =>
   warningFinding(
     'probe',
     `the empty ${kind} ${name} was created for this check, and could not be dropped`,
@@ -92,7 +92,7 @@ export const leftoverObjectWarning = (kind: string, name: string): Finding =>
   );
 
 /** @param ids of sessions whose user was dropped: neither PostgreSQL nor MySQL ends them by that. */
-export function reportDroppedUserSessions(ids: readonly string[], fix: string): readonly Finding[] {
+export function reportOpenSessionsOfDeletedUsers(ids: readonly string[], fix: string): readonly Finding[] {
   if (ids.length === 0) return [];
   const text = formatCount(ids.length, 'session of a dropped user is', 'sessions of dropped users are');
   return [errorFinding('dropped-user-session', `${text} still open (${ids.join(', ')})`, fix)];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { replaceFile, writeNewFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 import { PrivateFolder } from '../../credentials/private-temp-folder.ts';
-import { type CredentialFields, VARIABLE_PRESETS, buildCredentialVariables } from './fields.ts';
+import { type CredentialFields, DATABASE_ENV_PRESETS, buildCredentialVariables } from './fields.ts';
 import { renderCredentialText } from './formats.ts';
 
 export type CredentialFileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
@@ -72,6 +72,6 @@ function pgVariables(
   fields: CredentialFields,
 ): Readonly<Record<string, string>> {
   if (kind === 'pg-service') return { PGSERVICEFILE: file, PGSERVICE: 'quorate' };
-  const { PGPASSWORD: _inFile, ...mapping } = VARIABLE_PRESETS.pg;
+  const { PGPASSWORD: _inFile, ...mapping } = DATABASE_ENV_PRESETS.pg;
   return { PGPASSFILE: file, ...Object.fromEntries(buildCredentialVariables(fields, mapping)) };
 }

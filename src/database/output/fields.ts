@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { extractCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
-import { listDatabaseHosts, formatPortList } from '../database-address.ts';
+import { listDatabaseHosts, formatDatabasePorts } from '../database-address.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
 /** A credential and where it is good for, as texts: exists only while something is written. */
@@ -32,7 +32,7 @@ export const CREDENTIAL_FIELD_NAMES = [
 ] as const;
 
 /** Variables by the names that programs look for. Those whose value is not known are left out. */
-export const VARIABLE_PRESETS = {
+export const DATABASE_ENV_PRESETS = {
   // libpq: psql, pg_dump, and nearly every driver.
   pg: {
     PGHOST: 'host',
@@ -83,13 +83,13 @@ export const VARIABLE_PRESETS = {
   plain: { DB_USERNAME: 'username', DB_PASSWORD: 'password' },
 } as const satisfies Readonly<Record<string, Readonly<Record<string, CredentialFieldName>>>>;
 
-export type VariablePresetName = keyof typeof VARIABLE_PRESETS;
-export const VARIABLE_PRESET_NAMES = Object.keys(VARIABLE_PRESETS) as readonly VariablePresetName[];
+export type DatabaseEnvPresetName = keyof typeof DATABASE_ENV_PRESETS;
+export const DATABASE_ENV_PRESET_NAMES = Object.keys(DATABASE_ENV_PRESETS) as readonly DatabaseEnvPresetName[];
 
-export type VariableMapping = Readonly<Record<string, CredentialFieldName>>;
+export type EnvVariableToFieldMap = Readonly<Record<string, CredentialFieldName>>;
 
 /** Whether a mapping can be filled only when it is known where the database is. */
-export const variablesNeedDatabaseAddress = (mapping: VariableMapping): boolean =>
+export const envVariablesNeedDatabaseAddress = (mapping: EnvVariableToFieldMap): boolean =>
   Object.values(mapping).some((source) => !['username', 'password', 'lease'].includes(source));
 
 /** The text of a credential; the caller drops it as soon as it is written. */
@@ -109,7 +109,7 @@ export const listValuesToMask = (fields: CredentialFields): readonly string[] =>
 /** The variables of a mapping. @throws QuorateError `usage` for what a variable, or a JDBC URL, cannot hold. */
 export function buildCredentialVariables(
   fields: CredentialFields,
-  mapping: VariableMapping,
+  mapping: EnvVariableToFieldMap,
 ): ReadonlyMap<string, string> {
   const variables = new Map<string, string>();
   for (const [name, source] of Object.entries(mapping)) {
@@ -131,7 +131,7 @@ function valueOf(fields: CredentialFields, source: CredentialFieldName): string 
     case 'host':
       return target?.host;
     case 'port':
-      return target === undefined ? undefined : formatPortList(target);
+      return target === undefined ? undefined : formatDatabasePorts(target);
     case 'database':
       return target?.database;
     case 'sslmode':
@@ -330,7 +330,7 @@ const ALL = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies reado
 const SQL = ['postgresql', 'mysql'] as const;
 
 /** The databases whose programs read the variables of a preset. */
-const PRESET_ENGINES: Readonly<Record<VariablePresetName, readonly DatabaseEngine[]>> = {
+const PRESET_ENGINES: Readonly<Record<DatabaseEnvPresetName, readonly DatabaseEngine[]>> = {
   pg: ['postgresql'],
   mysql: ['mysql'],
   redis: ['redis'],
@@ -362,7 +362,7 @@ const ENGINE_NAMES: Readonly<Record<DatabaseEngine, string>> = {
   mongodb: 'MongoDB',
 };
 
-export interface RequestedOutputOptions {
+export interface CredentialOutputOptions {
   readonly presets: readonly string[];
   readonly hasNames: boolean;
   /** The option and its value, such as `--file pgpass`. */
@@ -375,7 +375,7 @@ export interface RequestedOutputOptions {
  */
 export function assertOutputOptionsMatchDatabase(
   engine: DatabaseEngine,
-  { presets, hasNames, kind }: RequestedOutputOptions,
+  { presets, hasNames, kind }: CredentialOutputOptions,
 ): void {
   if (kind !== undefined && KIND_ENGINES[kind]?.includes(engine) === false) {
     const [option = ''] = kind.split(' ');

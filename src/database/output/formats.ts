@@ -1,9 +1,9 @@
 import { QuorateError } from '../../core/errors.ts';
-import { listDatabaseHosts, formatPortList } from '../database-address.ts';
+import { listDatabaseHosts, formatDatabasePorts } from '../database-address.ts';
 import {
   unrepresentableValueError,
   type CredentialFields,
-  type VariableMapping,
+  type EnvVariableToFieldMap,
   toMysqlSslMode,
   buildDatabaseUrl,
   buildCredentialVariables,
@@ -19,7 +19,7 @@ export type CredentialTextFormat = 'env' | 'url' | 'pgpass' | 'my.cnf' | 'github
 export function renderCredentialText(
   format: CredentialTextFormat,
   fields: CredentialFields,
-  mapping: VariableMapping,
+  mapping: EnvVariableToFieldMap,
 ): string {
   switch (format) {
     case 'env':
@@ -116,7 +116,7 @@ function pgService(fields: CredentialFields): string {
   const { username: user, password } = fields;
   const entries = {
     host: target.host,
-    port: formatPortList(target),
+    port: formatDatabasePorts(target),
     dbname: target.database,
     user,
     password,

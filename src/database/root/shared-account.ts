@@ -11,14 +11,14 @@ import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../database-address.ts';
 
 /** Another connection that logs in with an account of the same name. */
-export interface SameAccountConnection {
+export interface ConnectionSharingDatabaseAccount {
   /** `MOUNT/NAME`, or the setup file that describes it. */
   readonly name: string;
   readonly target: DatabaseAddress | undefined;
 }
 
 interface Neighbours {
-  readonly found: readonly SameAccountConnection[];
+  readonly found: readonly ConnectionSharingDatabaseAccount[];
   /** Paths that this login may not see: what is there is not known. */
   readonly unseen: readonly string[];
 }
@@ -27,12 +27,12 @@ interface Neighbours {
  * Looks through every database engine that the login may see for connections with the same account's name.
  * @throws QuorateError as a request does.
  */
-export async function findSameAccountConnections(
+export async function findConnectionsSharingDatabaseAccount(
   caller: VaultRequester,
   { mount, name, username }: DatabaseConnectionConfig,
   options: VaultRequestOptions,
 ): Promise<Neighbours> {
-  const found: SameAccountConnection[] = [];
+  const found: ConnectionSharingDatabaseAccount[] = [];
   const unseen: string[] = [];
   const read = async (method: 'GET' | 'LIST', path: string): Promise<ResponseFields | undefined> => {
     const reply = await caller.request(method, path, undefined, options);
@@ -83,14 +83,14 @@ function targetOf(url: string): DatabaseAddress | undefined {
  * @param elsewhere names of neighbours that are known to use another database server.
  * @throws QuorateError `database-account-unfit` for the first neighbour that uses the account at the same database, or may do so.
  */
-export async function assertAccountNotShared(
+export async function assertDatabaseAccountNotShared(
   { mount, name, username, target }: DatabaseConnectionConfig,
-  neighbours: readonly SameAccountConnection[],
+  neighbours: readonly ConnectionSharingDatabaseAccount[],
   elsewhere: readonly string[],
 ): Promise<void> {
   for (const other of neighbours) {
     const known = target !== undefined && other.target !== undefined;
-    const sameness: Sameness = known ? await compareDatabaseServers(target, other.target) : 'unknown';
+    const sameness: Sameness = known ? await detectSameDatabaseServer(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
       'Give one of the connections a separate database account: change the admin setting in its setup file, run the SQL that quorate db setup FILE --account-sql prints, then run quorate db setup FILE --new-password.';
@@ -122,7 +122,7 @@ const resolveHere: Resolve = async (host) =>
   (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address);
 
 /** Whether two addresses, as one machine uses them, lead to the same database server, however they are spelled. */
-export async function compareDatabaseServers(
+export async function detectSameDatabaseServer(
   one: Place,
   two: Place,
   resolve: Resolve = resolveHere,

@@ -41,7 +41,7 @@ export interface RoleSqlStatements {
 const HINT =
   'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
 
-export function unsuitableAccountError(admin: string, what: string): QuorateError {
+export function unsuitableDatabaseAccountError(admin: string, what: string): QuorateError {
   return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: HINT });
 }
 
@@ -58,5 +58,5 @@ export const formatHostAndPort = ({ host, port }: DatabaseSetupConnection, stand
   `${host.includes(':') ? `[${host}]` : host}:${port ?? standard}`;
 
 /** A `usernameTemplate` for databases that take at least the 63 characters of PostgreSQL. */
-export const buildLongUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>
+export const buildLongDatabaseUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>
   `{{printf "%s-%s-%s-%s" "${name.slice(0, 18)}" (.RoleName | truncate 18) (random 12 | lowercase) (unix_time)}}`;

@@ -4,7 +4,7 @@ import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { type StaleResource, findStaleAuthRoles } from '../../vault/setup/stale-resources.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
-import { leasePolicyName, loginPolicyName, parseRoleFromPolicyName } from './policies.ts';
+import { databaseLeasePolicyName, databaseAuthRolePolicyName, parseRoleFromPolicyName } from './policies.ts';
 import type { DatabaseSetup } from './schema.ts';
 
 /**
@@ -23,7 +23,7 @@ export async function findObsoleteDatabaseResources(
   const wanted = new Set(setup.roles.map(({ name }) => name));
   const made = await rolesMade(session, setup, signal);
   const gone = made.filter((role) => !wanted.has(role));
-  const own = new Set(made.map(loginPolicyName));
+  const own = new Set(made.map(databaseAuthRolePolicyName));
   const described = new Set(setup.login.map(getAuthRolePath));
   const logins = await findStaleAuthRoles(session, (live) => isOurs(live, own), described, signal);
   const roles: StaleResource[] = [];
@@ -34,10 +34,10 @@ export async function findObsoleteDatabaseResources(
       roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
     }
     const tokenRole = readPath('getTokenRole', { role_name: databaseTokenRoleName(role) });
-    for (const path of [tokenRole, readPath('readAclPolicy', { name: leasePolicyName(role) })]) {
+    for (const path of [tokenRole, readPath('readAclPolicy', { name: databaseLeasePolicyName(role) })]) {
       if ((await session.read(path, { signal })) !== null) roles.push({ path, lines: [] });
     }
-    roles.push({ path: `sys/policies/acl/${loginPolicyName(role)}`, lines: [] });
+    roles.push({ path: `sys/policies/acl/${databaseAuthRolePolicyName(role)}`, lines: [] });
   }
   return [...logins, ...roles];
 }

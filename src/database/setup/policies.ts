@@ -2,14 +2,14 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
 import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { idempotencyStoreRules } from '../../credentials/idempotency-store.ts';
+import { idempotencyStorePolicyRules } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
 import type { DatabaseSetup, DatabaseSetupRole } from './schema.ts';
 
 /** The policy of the child token that a lease hangs on: to get it, keep it, end it, and see that it is gone. */
-export const leasePolicyName = (role: string): string => `quorate-db-${role}`;
+export const databaseLeasePolicyName = (role: string): string => `quorate-db-${role}`;
 /** The policy of who may ask for the role's credentials. */
-export const loginPolicyName = (role: string): string => `quorate-db-${role}-login`;
+export const databaseAuthRolePolicyName = (role: string): string => `quorate-db-${role}-login`;
 /** The role of such a policy; undefined for any other. */
 export const parseRoleFromPolicyName = (policy: string): string | undefined =>
   /^quorate-db-([a-z0-9][a-z0-9_-]*)-login$/.exec(policy)?.[1];
@@ -39,8 +39,8 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     policies[name] = renderPolicyHcl(rules);
   };
   for (const role of setup.roles) {
-    add(leasePolicyName(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASES]);
-    add(loginPolicyName(role.name), loginRules(setup, role));
+    add(databaseLeasePolicyName(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASES]);
+    add(databaseAuthRolePolicyName(role.name), loginRules(setup, role));
   }
   add(operatorPolicy(setup.mount), [
     // Listing leases takes sudo.
@@ -76,7 +76,7 @@ function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[]
     [`${setup.mount}/config/${setup.connection.name}`, 'read'],
     ...LEASES,
     [`auth/token/create/${databaseTokenRoleName(role.name)}`, 'update'],
-    ...(setup.idempotency ? idempotencyStoreRules() : []),
+    ...(setup.idempotency ? idempotencyStorePolicyRules() : []),
   ];
 }
 

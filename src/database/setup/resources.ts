@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { buildAuthResources, type AuthRoleSpec as Login } from '../../vault/setup/auth-roles.ts';
 import { createVaultResource, type VaultResource } from '../../vault/setup/resource.ts';
-import { idempotencyStoreResources } from '../../credentials/idempotency-store.ts';
+import { idempotencyStoreVaultResources } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
-import { leasePolicyName, loginPolicyName, buildDatabasePolicies } from './policies.ts';
+import { databaseLeasePolicyName, databaseAuthRolePolicyName, buildDatabasePolicies } from './policies.ts';
 import type { LoadedDatabaseSetup, DatabaseSetup, DatabaseAuthRole } from './schema.ts';
 import { getDatabaseSetupEngine } from './select-engine.ts';
 
@@ -12,7 +12,7 @@ export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup
   const { mount, connection, roles, login, idempotency, network } = setup;
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'database' }, kind: 'mount' },
-    ...(idempotency ? idempotencyStoreResources() : []),
+    ...(idempotency ? idempotencyStoreVaultResources() : []),
     { path: `${mount}/config/${connection.name}`, data: connectionData(setup, ca?.text), kind: 'connection' },
     ...roles.map((role) =>
       createVaultResource(`${mount}/roles/${role.name}`, {
@@ -27,7 +27,7 @@ export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup
     ),
     ...roles.map((role) =>
       createVaultResource(`auth/token/roles/${databaseTokenRoleName(role.name)}`, {
-        allowed_policies: [leasePolicyName(role.name)],
+        allowed_policies: [databaseLeasePolicyName(role.name)],
         token_no_default_policy: true,
         orphan: false,
         renewable: true,
@@ -57,4 +57,4 @@ function connectionData(
 export const buildDatabaseAuthRoles = (
   logins: readonly DatabaseAuthRole[],
   network: readonly string[],
-): readonly Login[] => logins.map((one) => ({ ...one, policies: one.roles.map(loginPolicyName), network }));
+): readonly Login[] => logins.map((one) => ({ ...one, policies: one.roles.map(databaseAuthRolePolicyName), network }));

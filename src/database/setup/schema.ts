@@ -5,7 +5,7 @@ import { parseYamlDocument } from '../../core/documents/yaml.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import {
-  hasConsistentAuthMounts,
+  doRolesAgreeOnAuthMountConfig,
   createAuthRoleSchema,
   resourceNameSchema,
   durationSecondsSchema,
@@ -30,7 +30,7 @@ export const databaseAuthRolesSchema = v.pipe(
     'two auth roles have the same name',
   ),
   v.check(
-    (logins) => hasConsistentAuthMounts(logins),
+    (logins) => doRolesAgreeOnAuthMountConfig(logins),
     'two auth roles on the same mount have different methods or issuers',
   ),
   v.check(

@@ -4,12 +4,12 @@ import { chooseCluster } from '../../config/config.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { resolveEdgeTopology, type EdgeTopology, formatHostPort } from '../../edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology, formatHostPort } from '../../edge/topology.ts';
 import { renderHaproxyConfig } from '../../edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../edge/listener-stanzas.ts';
 import { buildServerNetworkPolicy } from '../../edge/network-policy.ts';
-import { buildQuotaWrites } from '../../edge/quotas.ts';
-import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../../edge/blocklist.ts';
+import { buildRateLimitQuotaRequests } from '../../edge/quotas.ts';
+import { renderBlocklistMap, BLOCKLIST_TEST_ENTRY_NAME, BLOCKLIST_TEST_ADDRESS } from '../../edge/blocklist.ts';
 
 /** `quorate deploy haproxy`: all that a cluster's edge is set up with, to be read before it is put in its place. */
 export const command = defineCommand({
@@ -34,7 +34,7 @@ export const command = defineCommand({
       });
     }
     const { name, cluster } = chooseCluster(config, values.cluster);
-    const edge = resolveEdgeTopology(config, name, cluster);
+    const edge = resolveEdgeProxyTopology(config, name, cluster);
     const files = { ...(await renderEdgeFiles(edge)), ...(values.crowdsec === true ? await crowdsecFiles() : {}) };
     if (edge.proxies.length === 0) {
       output.warn(
@@ -63,16 +63,16 @@ export const command = defineCommand({
   },
 });
 
-async function renderEdgeFiles(edge: EdgeTopology): Promise<Readonly<Record<string, string>>> {
+async function renderEdgeFiles(edge: EdgeProxyTopology): Promise<Readonly<Record<string, string>>> {
   const { renderYaml } = await import('../../core/documents/yaml.ts');
-  const plan = buildQuotaWrites(edge).map((write) => ({ action: 'write', ...write }));
+  const plan = buildRateLimitQuotaRequests(edge).map((write) => ({ action: 'write', ...write }));
   const policy = buildServerNetworkPolicy(edge);
   const comment =
     'For quorate root-token --plan. Each peer counts each client address separately.\nEvery address gets the rate of the network with the most nodes.';
   return {
     'haproxy.cfg': renderHaproxyConfig(edge),
     ...(edge.refuses
-      ? { 'refused.map': renderBlocklistMap(new Map([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]])) }
+      ? { 'refused.map': renderBlocklistMap(new Map([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]])) }
       : {}),
     ...Object.fromEntries(
       edge.frontends.map((frontend) => [`listener-${frontend.peer}.hcl`, renderListenerStanza(frontend, edge)]),

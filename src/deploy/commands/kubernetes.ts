@@ -4,9 +4,14 @@ import type { WalletConfig } from '../../config/config.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readCertificates } from '../../core/certificates.ts';
-import { getPodHostName, type KubernetesOptions, type KubernetesManifest, buildNodeManifests } from '../kubernetes.ts';
-import type { NodeDeployment } from '../node-environment.ts';
-import { resolveNodeAuth } from '../../config/wallets.ts';
+import {
+  getPodHostName,
+  type KubernetesOptions,
+  type KubernetesManifest,
+  buildMpcNodeKubernetesManifests,
+} from '../kubernetes.ts';
+import type { MpcNodeDeployment } from '../node-environment.ts';
+import { resolveMpcNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
 import { nodeDeploymentOptions, loadNodeDeployments } from './load-node-deployments.ts';
@@ -90,7 +95,7 @@ export const command = defineCommand({
       };
       const options = await buildKubernetesOptions(context, deployment, config, given);
       manifests.push(
-        ...buildNodeManifests(
+        ...buildMpcNodeKubernetesManifests(
           deployment,
           all.filter((one) => one !== deployment),
           options,
@@ -115,7 +120,7 @@ export const command = defineCommand({
 });
 
 /** In a pod a node is reached by the name that its Service gives it, which its certificate must have. */
-async function assertRootsCoverPodHosts(deployments: readonly NodeDeployment[]): Promise<void> {
+async function assertRootsCoverPodHosts(deployments: readonly MpcNodeDeployment[]): Promise<void> {
   const { verifyNodeRootCertificate } = await import('../../wallet/tls/root-certificate.ts');
   for (const deployment of deployments) {
     const { wallet, node, signingKeys, tlsRoots } = deployment;
@@ -135,11 +140,11 @@ async function assertRootsCoverPodHosts(deployments: readonly NodeDeployment[]):
 
 async function buildKubernetesOptions(
   context: CommandContext,
-  { node, wallet, addresses }: NodeDeployment,
+  { node, wallet, addresses }: MpcNodeDeployment,
   { cluster, role, auth }: NodeConfig,
   { networks, ...given }: Omit<KubernetesOptions, 'server' | 'login' | 'ca'> & { readonly networks: readonly string[] },
 ): Promise<KubernetesOptions> {
-  const login = resolveNodeAuth(wallet, node, { role, auth });
+  const login = resolveMpcNodeAuth(wallet, node, { role, auth });
   if (login === undefined || role?.method !== 'kubernetes') {
     throw new QuorateError('usage', `${node} has no Kubernetes auth role in quorate.yaml`, {
       hint: 'role: { method: kubernetes, service-account: quorate-node, service-account-namespace: WALLET-NODE, audience: ... }',

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { NodeDeployment } from '../node-environment.ts';
+import type { MpcNodeDeployment } from '../node-environment.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../../wallet/cli/load-wallet.ts';
 
@@ -13,7 +13,7 @@ export const nodeDeploymentOptions = {
 
 interface Deployments {
   readonly known: ConfiguredWallet;
-  readonly all: readonly NodeDeployment[];
+  readonly all: readonly MpcNodeDeployment[];
 }
 
 /**
@@ -37,7 +37,7 @@ export async function loadNodeDeployments(
     const { loadNodeTrustRoots } = await import('../../wallet/tls/root-certificate.ts');
     await loadNodeTrustRoots(known.wallet, tlsRoots, [...known.wallet.nodes.keys()][0] ?? '');
   }
-  const all = Object.entries(known.config.nodes).map(([node, { cluster, namespace, mount }]): NodeDeployment => {
+  const all = Object.entries(known.config.nodes).map(([node, { cluster, namespace, mount }]): MpcNodeDeployment => {
     const described = clusters[cluster];
     const addresses = described?.peers.map(({ address }) => address) ?? [];
     if (addresses.length === 0) {

@@ -1,8 +1,8 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../systemd.ts';
-import { resolveAppRoleId, resolveNodeAuth } from '../../config/wallets.ts';
+import { renderMpcNodeSystemdUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../systemd.ts';
+import { resolveMpcNodeAppRoleId, resolveMpcNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { renderWatchSystemdUnit } from './watch-systemd-unit.ts';
@@ -91,7 +91,7 @@ export const command = defineCommand({
       return undefined;
     }
     const described = known.config.nodes[deployment.node];
-    const login = resolveNodeAuth(name, deployment.node, described ?? {});
+    const login = resolveMpcNodeAuth(name, deployment.node, described ?? {});
     if (login !== undefined && login.method !== 'approle') {
       throw new QuorateError(
         'usage',
@@ -108,10 +108,17 @@ export const command = defineCommand({
           'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
       );
     }
-    const roleId = resolveAppRoleId(name, deployment.node, described?.auth);
+    const roleId = resolveMpcNodeAppRoleId(name, deployment.node, described?.auth);
     const byAppRole = `approle,mount=${login?.mount ?? 'approle'},role-id=${roleId},secret-id-file=%d/secret-id`;
     const programNotifies = values['program-notifies'] === true;
-    print(renderNodeUnit(deployment, { quorate, login: byAppRole, programNotifies, ...omitUndefined({ reload }) }));
+    print(
+      renderMpcNodeSystemdUnit(deployment, {
+        quorate,
+        login: byAppRole,
+        programNotifies,
+        ...omitUndefined({ reload }),
+      }),
+    );
     return undefined;
   },
 });

@@ -10,7 +10,7 @@ import {
 const AUDIT_LOG_CHECK = { code: 'audit-log', subject: 'audit log' };
 
 /** Compares this machine's address with the one that the servers logged for `path`, which only this check has used. */
-export async function checkLoggedAddress(
+export async function checkAuditLogClientAddress(
   logs: readonly AuditLogInput[],
   path: string,
   ownAddress: string,

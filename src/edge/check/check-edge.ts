@@ -1,17 +1,17 @@
 import { errorFinding, type Finding } from '../../core/finding.ts';
-import { checkBoundTokens } from './cidr-bound-tokens.ts';
+import { checkCidrBoundTokens } from './cidr-bound-tokens.ts';
 import { checkMtlsFrontend } from './mtls-frontend.ts';
-import { FrontendClient } from './frontend-client.ts';
-import type { EdgeCheckContext, EdgeCheckInput } from './edge-check-inputs.ts';
+import { HaproxyFrontendClient } from './frontend-client.ts';
+import type { EdgeProxyCheckContext, EdgeProxyCheckInput } from './edge-check-inputs.ts';
 import { checkBlocklist, checkFirewall } from './network-access.ts';
 import { checkQuotas } from './quotas.ts';
-import type { EdgeCheckReport, UntestedEdgeBehaviour } from './report.ts';
-import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
-import { listUntestableEdgeBehaviours } from './untestable-behaviours.ts';
+import type { EdgeProxyCheckReport, UntestedProxyFeature } from './report.ts';
+import { checkActiveNodeHaproxyFrontend, checkPeerHaproxyFrontends } from './tcp-frontends.ts';
+import { listUntestableProxyFeatures } from './untestable-behaviours.ts';
 
 interface CheckResult {
   readonly findings: readonly Finding[];
-  readonly untested: readonly UntestedEdgeBehaviour[];
+  readonly untested: readonly UntestedProxyFeature[];
   readonly requests: number;
 }
 
@@ -19,18 +19,18 @@ interface CheckResult {
  * Tests an edge from outside, as a client. A test that should have run and could not is a fault. A test that needs
  * another machine or more input, or that would disturb the cluster, is listed as untested.
  */
-export async function checkEdge(input: EdgeCheckInput): Promise<CheckResult> {
+export async function checkEdgeProxy(input: EdgeProxyCheckInput): Promise<CheckResult> {
   const { edge, session, signal } = input;
-  const clients: FrontendClient[] = [];
+  const clients: HaproxyFrontendClient[] = [];
   let sessionRequests = 0;
-  const context: EdgeCheckContext = {
+  const context: EdgeProxyCheckContext = {
     ...input,
     send(method, path, body) {
       sessionRequests += 1;
       return session.request(method, path, body, { signal, impatient: true, repeatable: false });
     },
     connect(settings) {
-      const client = new FrontendClient(settings, signal);
+      const client = new HaproxyFrontendClient(settings, signal);
       clients.push(client);
       return client;
     },
@@ -43,7 +43,7 @@ export async function checkEdge(input: EdgeCheckInput): Promise<CheckResult> {
     ];
     return {
       findings: reports.flatMap(({ findings }) => findings),
-      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestableEdgeBehaviours(input)],
+      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestableProxyFeatures(input)],
       requests: clients.reduce((sum, { requests }) => sum + requests, sessionRequests),
     };
   } finally {
@@ -51,18 +51,18 @@ export async function checkEdge(input: EdgeCheckInput): Promise<CheckResult> {
   }
 }
 
-async function checkFrontends(context: EdgeCheckContext): Promise<readonly EdgeCheckReport[]> {
-  const peers = await checkPeerFrontends(context);
+async function checkFrontends(context: EdgeProxyCheckContext): Promise<readonly EdgeProxyCheckReport[]> {
+  const peers = await checkPeerHaproxyFrontends(context);
   const reports = [
     peers,
-    await checkLeaderFrontend(context, peers.active),
+    await checkActiveNodeHaproxyFrontend(context, peers.active),
     await checkMtlsFrontend(context, peers.active),
   ];
   const routes = reports.flatMap((report) => report.routes);
-  return [...reports, await checkBoundTokens(context, routes), await checkBlocklist(context)];
+  return [...reports, await checkCidrBoundTokens(context, routes), await checkBlocklist(context)];
 }
 
-const UNADDRESSED: EdgeCheckReport = {
+const UNADDRESSED: EdgeProxyCheckReport = {
   findings: [
     {
       ...errorFinding(

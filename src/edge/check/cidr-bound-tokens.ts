@@ -8,10 +8,10 @@ import { apiCall, readPath, writePath } from '../../vault/api/commands.ts';
 import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import { checkLoggedAddress } from './audit-log.ts';
-import { describeFrontendResponse, hasHttpStatus } from './frontend-client.ts';
-import { type EdgeCheckContext, isRunningOnProxy, type ReachableFrontend } from './edge-check-inputs.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
+import { checkAuditLogClientAddress } from './audit-log.ts';
+import { describeHaproxyResponse, hasHttpStatus } from './frontend-client.ts';
+import { type EdgeProxyCheckContext, isRunningOnProxy, type ReachableHaproxyFrontend } from './edge-check-inputs.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
 const BOUND_TOKEN_CHECK = { code: 'bound-token', subject: 'bound token' };
@@ -24,17 +24,17 @@ const QUOTA_REQUESTS = 2;
 /** A standby rejects a new token until it has applied the active node's write. */
 const REPLICATION_TIMEOUT_MS = 5_000;
 
-export const EDGE_CHECK_CAPABILITIES_HINT =
+export const PROXY_CHECK_REQUIRED_CAPABILITIES_HINT =
   'The token needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
 
 /**
  * Checks that the servers see the client's address through every route, and that they enforce quotas. It creates a
  * token role, a quota for that role alone and two tokens, and deletes them.
  */
-export async function checkBoundTokens(
-  context: EdgeCheckContext,
-  routes: readonly ReachableFrontend[],
-): Promise<EdgeCheckReport> {
+export async function checkCidrBoundTokens(
+  context: EdgeProxyCheckContext,
+  routes: readonly ReachableHaproxyFrontend[],
+): Promise<EdgeProxyCheckReport> {
   const { ownAddress, auditLogs, send } = context;
   const name = `quorate-edge-check-${randomBytes(4).toString('hex')}`;
   const rolePath = writePath('addTokenRole', { role_name: name });
@@ -71,14 +71,14 @@ export async function checkBoundTokens(
         ? okFinding('limit', `a rate limit quota of ${QUOTA_REQUESTS} requests rejects the third request`)
         : errorFinding('limit', 'a rate limit quota allows more requests than its rate', HAPROXY_CONFIG_DRIFT_HINT),
     );
-    if (auditLogs.length > 0) findings.push(await checkLoggedAddress(auditLogs, rolePath, ownAddress));
+    if (auditLogs.length > 0) findings.push(await checkAuditLogClientAddress(auditLogs, rolePath, ownAddress));
   } catch (error) {
     rethrowUnexpected(error);
     findings.push(
       errorFinding(
         'login',
         `cannot verify bound CIDRs and rate limits: ${error.message}`,
-        EDGE_CHECK_CAPABILITIES_HINT,
+        PROXY_CHECK_REQUIRED_CAPABILITIES_HINT,
       ),
     );
   } finally {
@@ -118,11 +118,11 @@ export async function checkBoundTokens(
 }
 
 const writeRefused = (path: string, reply: VaultResponse): QuorateError =>
-  new QuorateError('denied', `POST ${path} failed with ${describeFrontendResponse(reply)}`);
+  new QuorateError('denied', `POST ${path} failed with ${describeHaproxyResponse(reply)}`);
 
 async function checkAddresses(
-  { ownAddress, signal }: EdgeCheckContext,
-  routes: readonly ReachableFrontend[],
+  { ownAddress, signal }: EdgeProxyCheckContext,
+  routes: readonly ReachableHaproxyFrontend[],
   own: Secret,
   foreign: Secret,
 ): Promise<readonly Finding[]> {
@@ -139,7 +139,7 @@ async function checkAddresses(
       const settings = route.terminatesTls
         ? "X-Forwarded-For in haproxy.cfg, and the listener's x_forwarded_for_authorized_addrs"
         : "send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs";
-      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeFrontendResponse(reply)}`;
+      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeHaproxyResponse(reply)}`;
       return [
         errorFinding(CLIENT_ADDRESS_CHECK, text, `Check ${settings}. Behind NAT, give the public address with --from.`),
       ];
@@ -160,7 +160,7 @@ async function checkAddresses(
   for (const route of samples) {
     const reply = await lookUpToken(route, foreign);
     if (hasHttpStatus(reply, 403)) continue;
-    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeFrontendResponse(reply)}`;
+    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeHaproxyResponse(reply)}`;
     return [...findings, errorFinding(BOUND_TOKEN_CHECK, text, HAPROXY_CONFIG_DRIFT_HINT)];
   }
   return [
@@ -173,7 +173,7 @@ async function checkAddresses(
 
 /** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
 const lookUpToken = (
-  { client, terminatesTls }: ReachableFrontend,
+  { client, terminatesTls }: ReachableHaproxyFrontend,
   token: Secret,
 ): Promise<VaultResponse | QuorateError> =>
   client.send(readPath('tokenLookupSelf'), {

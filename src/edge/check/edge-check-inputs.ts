@@ -1,8 +1,8 @@
 import type { HttpMethod, Peer, VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import type { AuditLogInput } from '../../vault/audit/read.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
-import type { EdgeTopology } from '../topology.ts';
-import type { FrontendClient } from './frontend-client.ts';
+import type { EdgeProxyTopology } from '../topology.ts';
+import type { HaproxyFrontendClient } from './frontend-client.ts';
 
 /** The client certificate for the `clients` frontend. */
 export interface ClientCertificate extends Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
@@ -10,8 +10,8 @@ export interface ClientCertificate extends Pick<PeerSettings, 'clientCertificate
   readonly isFromLogin: boolean;
 }
 
-export interface EdgeCheckInput {
-  readonly edge: EdgeTopology;
+export interface EdgeProxyCheckInput {
+  readonly edge: EdgeProxyTopology;
   /** The peers, at the addresses of their frontends. */
   readonly peers: readonly Peer[];
   /** An administrator's session at the active node. Its token is never sent through the `clients` frontend. */
@@ -23,18 +23,19 @@ export interface EdgeCheckInput {
   readonly signal: AbortSignal;
 }
 
-export interface EdgeCheckContext extends EdgeCheckInput {
+export interface EdgeProxyCheckContext extends EdgeProxyCheckInput {
   /** Sends one request with the administrator's token. */
   readonly send: (method: HttpMethod, path: string, body?: unknown) => Promise<VaultResponse>;
   /** Returns a client that is closed when the check ends. */
-  readonly connect: (settings: PeerSettings) => FrontendClient;
+  readonly connect: (settings: PeerSettings) => HaproxyFrontendClient;
 }
 
 /** A frontend through which a server answered. */
-export interface ReachableFrontend {
-  readonly client: FrontendClient;
+export interface ReachableHaproxyFrontend {
+  readonly client: HaproxyFrontendClient;
   readonly reachesActive: boolean;
   readonly terminatesTls: boolean;
 }
 
-export const isRunningOnProxy = ({ edge, ownAddress }: EdgeCheckInput): boolean => edge.proxies.includes(ownAddress);
+export const isRunningOnProxy = ({ edge, ownAddress }: EdgeProxyCheckInput): boolean =>
+  edge.proxies.includes(ownAddress);

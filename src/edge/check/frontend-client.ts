@@ -34,7 +34,7 @@ export interface RespondingPeer {
  * A connection to one frontend. Unlike a session it sends paths and headers exactly as given, returns HAProxy's
  * refusals as replies, and never retries or tries another peer.
  */
-export class FrontendClient {
+export class HaproxyFrontendClient {
   readonly name: string;
   /** The number of requests so far. */
   requests = 0;
@@ -79,7 +79,7 @@ export class FrontendClient {
   /** Asks `sys/leader`, which a standby answers without forwarding. @returns the reason if no server answered. */
   async identify(): Promise<RespondingPeer | string> {
     const reply = await this.send(readPath('leader'));
-    if (reply instanceof QuorateError || reply.status !== 200) return describeFrontendResponse(reply);
+    if (reply instanceof QuorateError || reply.status !== 200) return describeHaproxyResponse(reply);
     try {
       return { peer: reply.peer, isActive: parseLeaderStatus(this.name, reply.body).isSelf };
     } catch (error) {
@@ -100,7 +100,7 @@ export class FrontendClient {
   }
 }
 
-export function describeFrontendResponse(reply: VaultResponse | QuorateError): string {
+export function describeHaproxyResponse(reply: VaultResponse | QuorateError): string {
   if (reply instanceof QuorateError) return reply.message;
   return `status ${reply.status}${reply.errors.length === 0 ? '' : ` (${reply.errors.join('; ')})`}`;
 }

@@ -3,16 +3,16 @@ import { QuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import { EDGE_ERROR_TEXTS } from '../../vault/responses/haproxy-edge-errors.ts';
+import { HAPROXY_ERROR_TEXTS } from '../../vault/responses/haproxy-edge-errors.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
-import { getVaultVariableName } from '../../vault/cluster/cli-name.ts';
-import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
+import { getVaultEnvVariableName } from '../../vault/cluster/cli-name.ts';
+import { type ProxyPathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
 import { formatHostPort } from '../topology.ts';
 import { probeTlsHandshake } from '../connection-probes.ts';
-import { describeFrontendResponse, type FrontendClient, hasHttpStatus } from './frontend-client.ts';
-import type { EdgeCheckContext } from './edge-check-inputs.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedEdgeBehaviour } from './report.ts';
-import { findProxyHost, findRoutingProblem, type FrontendRouteReport } from './tcp-frontends.ts';
+import { describeHaproxyResponse, type HaproxyFrontendClient, hasHttpStatus } from './frontend-client.ts';
+import type { EdgeProxyCheckContext } from './edge-check-inputs.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedProxyFeature } from './report.ts';
+import { findProxyHost, findRoutingProblem, type HaproxyRoutingReport } from './tcp-frontends.ts';
 import { createSelfSignedClientCertificate } from './untrusted-certificate.ts';
 
 const CLIENTS_FRONTEND_CHECK = { code: 'clients-frontend', subject: 'clients frontend' };
@@ -32,7 +32,7 @@ const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 
 const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
 
 /** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
-export async function checkMtlsFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
+export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: Peer): Promise<HaproxyRoutingReport> {
   const { edge, certificate, connect } = context;
   if (edge.clients === undefined) return { findings: [], routes: [] };
   const [host, { port }] = [findProxyHost(edge, active), edge.clients];
@@ -80,10 +80,10 @@ export async function checkMtlsFrontend(context: EdgeCheckContext, active: Peer)
   };
 }
 
-const skipFrontend = (reason: string): UntestedEdgeBehaviour => ({
+const skipFrontend = (reason: string): UntestedProxyFeature => ({
   code: 'clients-frontend',
   text: `requests through HAProxy's mTLS clients frontend, and its path allowlist and headers: ${reason}`,
-  hint: `Set ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
+  hint: `Set ${getVaultEnvVariableName('CLIENT_CERT')} and ${getVaultEnvVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
 });
 
 async function checkUntrustedClients(host: string, port: number): Promise<Finding> {
@@ -105,7 +105,10 @@ const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAM
 const isRefusedWith = (reply: VaultResponse | QuorateError, text: string): boolean =>
   !(reply instanceof QuorateError) && reply.errors.includes(text);
 
-async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }: EdgePathAllowlist): Promise<Finding> {
+async function checkAllowedPaths(
+  client: HaproxyFrontendClient,
+  { anyMethod, getOnly }: ProxyPathAllowlist,
+): Promise<Finding> {
   const patterns = [...anyMethod, ...getOnly];
   const blocked: string[] = [];
   for (const pattern of patterns) {
@@ -114,7 +117,7 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
     const passed =
       !(reply instanceof QuorateError) &&
       reply.status < 500 &&
-      ![EDGE_ERROR_TEXTS.unlistedPath, EDGE_ERROR_TEXTS.ambiguousPath].some((text) => isRefusedWith(reply, text));
+      ![HAPROXY_ERROR_TEXTS.unlistedPath, HAPROXY_ERROR_TEXTS.ambiguousPath].some((text) => isRefusedWith(reply, text));
     if (!passed) blocked.push(pattern);
   }
   return blocked.length === 0
@@ -130,8 +133,8 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
 }
 
 async function checkRefusedPaths(
-  client: FrontendClient,
-  { anyMethod, getOnly }: EdgePathAllowlist,
+  client: HaproxyFrontendClient,
+  { anyMethod, getOnly }: ProxyPathAllowlist,
   configured: readonly string[],
 ): Promise<Finding> {
   // A deployed list that is one level wider than the configured one forwards these.
@@ -140,10 +143,10 @@ async function checkRefusedPaths(
     (path) => !matchesPathPatterns([...anyMethod, ...getOnly], path),
   );
   const probes = [
-    ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.unlistedPath })),
+    ...unlisted.map((path) => ({ method: 'GET', path, text: HAPROXY_ERROR_TEXTS.unlistedPath })),
     // The servers do not implement TRACE, so this request has no effect if it passes.
-    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: EDGE_ERROR_TEXTS.unlistedPath })),
-    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.ambiguousPath })),
+    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: HAPROXY_ERROR_TEXTS.unlistedPath })),
+    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: HAPROXY_ERROR_TEXTS.ambiguousPath })),
   ];
   const passed: string[] = [];
   for (const { method, path, text } of probes) {
@@ -163,14 +166,14 @@ async function checkRefusedPaths(
 }
 
 /** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
-async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
+async function checkCertificateHeader(client: HaproxyFrontendClient): Promise<Finding> {
   const about = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
   return hasHttpStatus(reply, 200)
     ? okFinding(about, 'the servers ignore a Client-Cert header that the client sets')
     : errorFinding(
         about,
-        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeFrontendResponse(reply)}`,
+        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeHaproxyResponse(reply)}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }

@@ -1,16 +1,16 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { formatHostPort } from '../topology.ts';
 import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';
 import { BLOCKLIST_TEST_ADDRESS } from '../blocklist.ts';
-import { type EdgeCheckInput, isRunningOnProxy } from './edge-check-inputs.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
+import { type EdgeProxyCheckInput, isRunningOnProxy } from './edge-check-inputs.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 import { findProxyHost } from './tcp-frontends.ts';
 
 const LISTED_ADDRESS_CHECK = { code: 'listed-address', subject: 'listed address' };
 
 /** Checks that this machine cannot connect to the servers directly. */
-export async function checkFirewall(input: EdgeCheckInput): Promise<EdgeCheckReport> {
+export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgeProxyCheckReport> {
   const { edge } = input;
   if (isRunningOnProxy(input)) {
     const hint = 'Run quorate edge check also from a machine that is not a proxy.';
@@ -23,7 +23,7 @@ export async function checkFirewall(input: EdgeCheckInput): Promise<EdgeCheckRep
   }
   const findings: Finding[] = [];
   for (const { peer, host, port, ownPort, clientsPort } of edge.frontends) {
-    const about = createNamedCheckId('server', peer);
+    const about = createCheckIdForObject('server', peer);
     const proxyPorts = edge.clients === undefined ? [port] : [port, clientsPort];
     const open: string[] = [];
     for (const one of [...proxyPorts, ownPort])
@@ -42,7 +42,7 @@ export async function checkFirewall(input: EdgeCheckInput): Promise<EdgeCheckRep
 }
 
 /** Checks that an address on the blocklist is refused. Only a proxy has the address that is always listed. */
-export async function checkBlocklist(input: EdgeCheckInput): Promise<EdgeCheckReport> {
+export async function checkBlocklist(input: EdgeProxyCheckInput): Promise<EdgeProxyCheckReport> {
   const { edge, ownAddress, session } = input;
   if (!edge.refuses) return { findings: [] };
   const about = LISTED_ADDRESS_CHECK;

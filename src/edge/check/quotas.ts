@@ -1,13 +1,13 @@
-import { matchesServerField } from '../../core/documents/diff.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, type CheckId } from '../../core/finding.ts';
+import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, type DiagnosticCheckId } from '../../core/finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import { sanitiseServerText } from '../../vault/responses/sanitise.ts';
 import { trimTrailingWildcard } from '../allowlist.ts';
-import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../quotas.ts';
-import { EDGE_CHECK_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
-import type { EdgeCheckContext } from './edge-check-inputs.ts';
-import type { EdgeCheckReport } from './report.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../quotas.ts';
+import { PROXY_CHECK_REQUIRED_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
+import type { EdgeProxyCheckContext } from './edge-check-inputs.ts';
+import type { EdgeProxyCheckReport } from './report.ts';
 
 const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };
 const RATE_LIMIT_CHECK = { code: 'rate-limit', subject: 'rate limit' };
@@ -17,9 +17,9 @@ const QUOTAS_PATH = endpointPath('listRateLimitQuotas');
 const PLAN_HINT = 'Apply the quotas.yaml that quorate deploy haproxy generates.';
 
 /** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
-export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<EdgeCheckReport> {
+export async function checkQuotas({ edge, send }: EdgeProxyCheckContext): Promise<EdgeProxyCheckReport> {
   const findings: Finding[] = [];
-  const writes = buildQuotaWrites(edge);
+  const writes = buildRateLimitQuotaRequests(edge);
   const limited = edge.classes.flatMap(({ paths }) => paths.map(trimTrailingWildcard));
   for (const { path, data } of writes) {
     const reply = await send('GET', path);
@@ -29,7 +29,9 @@ export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<Edg
       : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
     if (reply.status === 404) findings.push(errorFinding(about, 'does not exist', PLAN_HINT));
     else if (reply.status !== 200) {
-      findings.push(errorFinding(about, `cannot be read (status ${reply.status})`, EDGE_CHECK_CAPABILITIES_HINT));
+      findings.push(
+        errorFinding(about, `cannot be read (status ${reply.status})`, PROXY_CHECK_REQUIRED_CAPABILITIES_HINT),
+      );
     } else
       findings.push(
         isConfig
@@ -60,7 +62,7 @@ export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<Edg
 }
 
 function checkExemptions(
-  about: CheckId,
+  about: DiagnosticCheckId,
   { rate_limit_exempt_paths: listed }: ResponseFields,
   limited: readonly string[],
 ): Finding {
@@ -84,15 +86,15 @@ function checkExemptions(
   return okFinding(about, 'are exempt from rate limits');
 }
 
-function checkQuota(about: CheckId, expected: ResponseFields, actual: ResponseFields): Finding {
+function checkQuota(about: DiagnosticCheckId, expected: ResponseFields, actual: ResponseFields): Finding {
   const describe = ({ rate, interval }: ResponseFields): string =>
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
   const perSecond = ({ rate, interval }: ResponseFields): number =>
     Number(rate) / Number.parseInt(String(interval), 10);
-  if (!matchesServerField('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
+  if (!writtenFieldMatchesVault('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
     return errorFinding(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
-  if (['rate', 'interval'].every((key) => matchesServerField(key, expected[key], actual))) {
+  if (['rate', 'interval'].every((key) => writtenFieldMatchesVault(key, expected[key], actual))) {
     return okFinding(about, `${describe(actual)}, for each address in any network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;

@@ -1,16 +1,16 @@
 import type { Finding } from '../../core/finding.ts';
 
 /** An aspect of the edge that this run did not test. It has neither passed nor failed. */
-export interface UntestedEdgeBehaviour {
+export interface UntestedProxyFeature {
   readonly code: string;
   readonly text: string;
   /** The way to test it, if the check can. */
   readonly hint?: string;
 }
 
-export interface EdgeCheckReport {
+export interface EdgeProxyCheckReport {
   readonly findings: readonly Finding[];
-  readonly untested?: readonly UntestedEdgeBehaviour[];
+  readonly untested?: readonly UntestedProxyFeature[];
 }
 
 export const HAPROXY_CONFIG_DRIFT_HINT =

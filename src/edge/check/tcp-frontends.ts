@@ -1,30 +1,30 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, createNamedCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, createCheckIdForObject } from '../../core/finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
-import { type EdgeTopology, formatHostPort } from '../topology.ts';
-import { describeFrontendResponse, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
-import type { EdgeCheckContext, ReachableFrontend } from './edge-check-inputs.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
+import { type EdgeProxyTopology, formatHostPort } from '../topology.ts';
+import { describeHaproxyResponse, type HaproxyFrontendClient, type RespondingPeer } from './frontend-client.ts';
+import type { EdgeProxyCheckContext, ReachableHaproxyFrontend } from './edge-check-inputs.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };
 
 /** A backend that also has standbys in rotation gives one of them to at least one of these requests. */
 const MAX_ACTIVE_SAMPLES = 3;
 
-export interface FrontendRouteReport extends EdgeCheckReport {
-  readonly routes: readonly ReachableFrontend[];
+export interface HaproxyRoutingReport extends EdgeProxyCheckReport {
+  readonly routes: readonly ReachableHaproxyFrontend[];
 }
 
 /** Checks that each peer's frontend reaches that peer, and passes the requests of ceremonies. */
-export async function checkPeerFrontends(
-  context: EdgeCheckContext,
-): Promise<FrontendRouteReport & { readonly active: Peer }> {
+export async function checkPeerHaproxyFrontends(
+  context: EdgeProxyCheckContext,
+): Promise<HaproxyRoutingReport & { readonly active: Peer }> {
   const { peers, session, connect } = context;
   const findings: Finding[] = [];
-  const reached: (RespondingPeer & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
+  const reached: (RespondingPeer & { readonly expected: Peer; readonly client: HaproxyFrontendClient })[] = [];
   for (const peer of peers) {
-    const about = createNamedCheckId('frontend', peer.name);
+    const about = createCheckIdForObject('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
@@ -57,7 +57,7 @@ export async function checkPeerFrontends(
           )
         : errorFinding(
             about,
-            `an unseal request does not reach the server: ${describeFrontendResponse(reply)}`,
+            `an unseal request does not reach the server: ${describeHaproxyResponse(reply)}`,
             HAPROXY_CONFIG_DRIFT_HINT,
           ),
     );
@@ -100,13 +100,13 @@ function checkOneActive(names: readonly string[]): readonly Finding[] {
   return [errorFinding('frontends', text, HAPROXY_CONFIG_DRIFT_HINT)];
 }
 
-async function checkDrill({ session, send }: EdgeCheckContext): Promise<Finding> {
+async function checkDrill({ session, send }: EdgeProxyCheckContext): Promise<Finding> {
   try {
     const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
     if (isServerRefusal(reply)) return okFinding('drill', 'key share drill requests reach the server');
     return errorFinding(
       'drill',
-      `a key share drill request does not reach the server: ${describeFrontendResponse(reply)}`,
+      `a key share drill request does not reach the server: ${describeHaproxyResponse(reply)}`,
       HAPROXY_CONFIG_DRIFT_HINT,
     );
   } catch (error) {
@@ -116,7 +116,10 @@ async function checkDrill({ session, send }: EdgeCheckContext): Promise<Finding>
 }
 
 /** Checks that new connections to the leader frontend reach the active node. TLS ends there, with its certificate. */
-export async function checkLeaderFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
+export async function checkActiveNodeHaproxyFrontend(
+  context: EdgeProxyCheckContext,
+  active: Peer,
+): Promise<HaproxyRoutingReport> {
   const { edge, connect } = context;
   if (edge.leaderPort === undefined) return { findings: [], routes: [] };
   const client = connect({
@@ -139,7 +142,7 @@ export async function checkLeaderFrontend(context: EdgeCheckContext, active: Pee
 
 /** Samples a frontend that must reach the active node only. @returns the problem, if there is one. */
 export async function findRoutingProblem(
-  { peers }: EdgeCheckContext,
+  { peers }: EdgeProxyCheckContext,
   identify: () => Promise<RespondingPeer | string>,
 ): Promise<string | undefined> {
   for (let sample = 0; sample < Math.min(peers.length, MAX_ACTIVE_SAMPLES); sample += 1) {
@@ -151,7 +154,7 @@ export async function findRoutingProblem(
 }
 
 /** Returns the host of the frontends that are not a single peer's. */
-export function findProxyHost({ listen, frontends }: EdgeTopology, peer: Peer): string {
+export function findProxyHost({ listen, frontends }: EdgeProxyTopology, peer: Peer): string {
   const { host, port } = parseServerAddress(peer.address);
   // Where each peer's frontend has a separate address, the other frontends are not bound to it.
   const isShared =

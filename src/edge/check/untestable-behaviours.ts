@@ -1,14 +1,14 @@
-import type { EdgeCheckInput } from './edge-check-inputs.ts';
-import type { UntestedEdgeBehaviour } from './report.ts';
+import type { EdgeProxyCheckInput } from './edge-check-inputs.ts';
+import type { UntestedProxyFeature } from './report.ts';
 
 /** Lists the aspects that a client cannot observe, or could test only by disturbing the cluster. */
-export function listUntestableEdgeBehaviours({
+export function listUntestableProxyFeatures({
   edge,
   peers,
   auditLogs,
-}: EdgeCheckInput): readonly UntestedEdgeBehaviour[] {
+}: EdgeProxyCheckInput): readonly UntestedProxyFeature[] {
   const hasClients = edge.clients !== undefined;
-  const aspects: readonly (readonly [applies: boolean, aspect: UntestedEdgeBehaviour])[] = [
+  const aspects: readonly (readonly [applies: boolean, aspect: UntestedProxyFeature])[] = [
     [
       auditLogs.length === 0,
       { code: 'audit-log', text: 'the client address in the audit log', hint: 'Pass the audit log to --audit-log.' },

@@ -11,13 +11,13 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
-import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
+import { openAuditLogsFromArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { type Environment, readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
-import { checkEdge } from '../check/check-edge.ts';
+import { checkEdgeProxy } from '../check/check-edge.ts';
 import type { ClientCertificate } from '../check/edge-check-inputs.ts';
-import type { UntestedEdgeBehaviour } from '../check/report.ts';
-import { resolveEdgeTopology } from '../topology.ts';
+import type { UntestedProxyFeature } from '../check/report.ts';
+import { resolveEdgeProxyTopology } from '../topology.ts';
 import { probeTcpPort } from '../connection-probes.ts';
 
 /** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */
@@ -54,8 +54,8 @@ export const command = defineCommand({
     }
     if (values.from !== undefined && isIP(values.from) === 0)
       throw new QuorateError('usage', '--from must be an IP address');
-    const edge = resolveEdgeTopology(config, name, described);
-    const auditLogs = openAuditLogArguments(values['audit-log'] ?? [], context);
+    const edge = resolveEdgeProxyTopology(config, name, described);
+    const auditLogs = openAuditLogsFromArguments(values['audit-log'] ?? [], context);
     for (const { name: file } of auditLogs) {
       if (file === STDIN_LOG_NAME) continue;
       await access(file, constants.R_OK).catch((error: unknown) => {
@@ -74,7 +74,7 @@ export const command = defineCommand({
     const here = session.at(session.peer);
     const { findings, untested, requests } = await context.output
       .progress('checking the HAProxy edge', () =>
-        checkEdge({ edge, peers, ownAddress, certificate, auditLogs, signal: context.signal, session: here }),
+        checkEdgeProxy({ edge, peers, ownAddress, certificate, auditLogs, signal: context.signal, session: here }),
       )
       .finally(() => {
         here.close();
@@ -110,7 +110,7 @@ function chooseCertificate(
 function reportLines(
   cluster: string,
   findings: readonly Finding[],
-  untested: readonly UntestedEdgeBehaviour[],
+  untested: readonly UntestedProxyFeature[],
   paint: TextColours,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.

@@ -10,7 +10,7 @@ import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readTextFile, replaceFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { errorFinding, type Finding, hasErrorFinding, okFinding, toFindingJson } from '../../core/finding.ts';
-import type { EdgeConfig } from '../../config/edge.ts';
+import type { EdgeProxyConfig } from '../../config/edge.ts';
 import { parseBlocklist } from '../blocklist-parser.ts';
 import {
   parseBlocklistMap,
@@ -85,7 +85,7 @@ async function loadIntoHaproxy(
   }
 }
 
-function listBlocklistSources(refuse: EdgeConfig['refuse'], folder: string): readonly BlocklistSource[] {
+function listBlocklistSources(refuse: EdgeProxyConfig['refuse'], folder: string): readonly BlocklistSource[] {
   if (refuse === undefined) return [];
   const { lists, countries } = refuse;
   const ageOf = async (path: string): Promise<number> => (Date.now() - (await stat(path)).mtimeMs) / 1000;

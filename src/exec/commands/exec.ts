@@ -3,7 +3,7 @@ import { runProgram } from '../../credentials/cli/run-program.ts';
 import { buildExecRunReport } from '../../credentials/exec-run-report.ts';
 import { execOptions } from './options.ts';
 import { loadCredentialProviders } from './load-credential-providers.ts';
-import { parseExecSpec } from './parse-options.ts';
+import { parseExecOptions } from './parse-options.ts';
 
 /** `quorate exec --db ROLE --kv PATH -- CMD...`: credentials for a program, for as long as it runs. */
 export const command = defineCommand({
@@ -48,7 +48,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, words) {
-    const spec = await parseExecSpec(context, values);
+    const spec = await parseExecOptions(context, values);
     const providers = await loadCredentialProviders(context, spec, values.watch === true);
     const { onExpiry, reloadSignal, plain } = spec;
     return runProgram(context, values, {

@@ -3,15 +3,15 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
-import { readRoleSetting } from '../../credentials/parse-role-option.ts';
-import type { ExecSpec } from './parse-options.ts';
+import { readRoleOptionSetting } from '../../credentials/parse-role-option.ts';
+import type { ParsedExecOptions } from './parse-options.ts';
 
 type ProviderFactory = (run: ExecCredentialProviderContext) => CredentialProvider;
 
 /** Loads only the providers that are requested. Their order is that of the receipt. @throws QuorateError `usage`. */
 export async function loadCredentialProviders(
   context: CommandContext,
-  spec: ExecSpec,
+  spec: ParsedExecOptions,
   isWatched: boolean,
 ): Promise<readonly ProviderFactory[]> {
   const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
@@ -31,7 +31,7 @@ export async function loadCredentialProviders(
   }
   for (const role of kubernetes) {
     const { createKubernetesCredentialProvider } = await import('../../credentials/providers/kubernetes.ts');
-    const ca = readRoleSetting(role, 'ca');
+    const ca = readRoleOptionSetting(role, 'ca');
     factories.push((run) =>
       createKubernetesCredentialProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run),
     );
@@ -53,7 +53,7 @@ export async function loadCredentialProviders(
   return factories;
 }
 
-async function loadSsh(context: CommandContext, { ssh }: ExecSpec): Promise<ProviderFactory> {
+async function loadSsh(context: CommandContext, { ssh }: ParsedExecOptions): Promise<ProviderFactory> {
   const [{ createSshCertificateProvider }, agents, { run: runTool }] = await Promise.all([
     import('../../credentials/providers/ssh.ts'),
     import('../../credentials/providers/ssh-agent.ts'),

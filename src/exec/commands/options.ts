@@ -1,7 +1,7 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
 import { childProgramOptions } from '../../cli/exec-options.ts';
-import { databaseExecOptions, databaseVariableOptions } from '../../database/cli/options.ts';
+import { databaseExecOptions, databaseEnvVariableOptions } from '../../database/cli/options.ts';
 
 export const execOptions = {
   'db': {
@@ -81,15 +81,21 @@ export const execOptions = {
   ...childProgramOptions,
   'pristine': { description: 'pass no inherited variables to the program except PATH' },
   'preset': {
-    ...databaseVariableOptions.preset,
+    ...databaseEnvVariableOptions.preset,
     description: 'with --db: use a predefined set of variable names, as in quorate db exec',
   },
-  'env': { ...databaseVariableOptions.env, description: 'with --db: set a custom variable, such as DB_USER=username' },
+  'env': {
+    ...databaseEnvVariableOptions.env,
+    description: 'with --db: set a custom variable, such as DB_USER=username',
+  },
   'target': {
-    ...databaseVariableOptions.target,
+    ...databaseEnvVariableOptions.target,
     description: "with --db: the database's address, without credentials",
   },
-  'database-ca': { ...databaseVariableOptions['database-ca'], description: "with --db: the database's CA certificate" },
+  'database-ca': {
+    ...databaseEnvVariableOptions['database-ca'],
+    description: "with --db: the database's CA certificate",
+  },
   'file': { ...databaseExecOptions.file, description: `with --db: ${databaseExecOptions.file.description}` },
   'prove': { description: `with --db: ${databaseExecOptions.prove.description}` },
   'prove-at': databaseExecOptions['prove-at'],

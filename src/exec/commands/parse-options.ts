@@ -5,16 +5,16 @@ import { QuorateError } from '../../core/errors.ts';
 import type { KvSecretProviderSpec } from '../../credentials/providers/kv.ts';
 import {
   parseRoleOption,
-  readRoleSetting,
+  readRoleOptionSetting,
   readVariableNameSetting,
   type SecretsEngineRoleRequest,
 } from '../../credentials/parse-role-option.ts';
 import {
   expandPathVariables,
   parseSecretSelector,
-  parseVariableTemplate,
-  type SecretSelector,
-  type VariableTemplate,
+  parseEnvValueWithSecretReferences,
+  type SecretFieldSelector,
+  type EnvValueWithSecretReferences,
   stripQueryString,
 } from '../../credentials/secret-selector.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
@@ -22,15 +22,15 @@ import type { DatabaseCredentialOptions } from '../../database/cli/prepare-crede
 import { execOptions, type ExecOptionValues } from './options.ts';
 
 /** The credentials that a command line asks for, checked before the login. */
-export interface ExecSpec extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+export interface ParsedExecOptions extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   readonly kv: KvSecretProviderSpec | undefined;
   readonly certificates: readonly SecretsEngineRoleRequest[];
   readonly ssh: readonly SecretsEngineRoleRequest[];
   readonly transit: readonly SecretsEngineRoleRequest[];
   readonly kubernetes: readonly SecretsEngineRoleRequest[];
   readonly databases: readonly (SecretsEngineRoleRequest & { readonly options: DatabaseCredentialOptions })[];
-  readonly reads: readonly SecretSelector[];
-  readonly writes: readonly SecretSelector[];
+  readonly reads: readonly SecretFieldSelector[];
+  readonly writes: readonly SecretFieldSelector[];
   /** The variables of env files that refer to no secret. */
   readonly plain: ReadonlyMap<string, string>;
 }
@@ -63,19 +63,19 @@ const ROLE_OPTIONS = {
 } as const;
 
 /** @throws QuorateError `usage`, `document-invalid`, `file-missing`. */
-export async function parseExecSpec(context: CommandContext, values: ExecOptionValues): Promise<ExecSpec> {
+export async function parseExecOptions(context: CommandContext, values: ExecOptionValues): Promise<ParsedExecOptions> {
   const { warn } = context.output;
   const roles = (name: keyof typeof ROLE_OPTIONS): readonly SecretsEngineRoleRequest[] =>
     (values[name] ?? []).map((text) => parseRoleOption(text, { option: `--${name}`, ...ROLE_OPTIONS[name] }, warn));
   const { plain, templates, expand } = await readVariables(context, values['env-file'] ?? []);
-  const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly SecretSelector[] =>
+  const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly SecretFieldSelector[] =>
     (values[name] ?? []).map((text) => expand(parseSecretSelector(text, `--${name}`)));
 
   const isWatched = values.watch === true;
   const kvSelectors = [...selectors('kv'), ...selectors('kv-file').map((one) => ({ ...one, isFile: true as const }))];
   const reloadSignal = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
   const onExpiry = execOptions['on-expiry'].choices.find((choice) => choice === values['on-expiry']);
-  const spec: ExecSpec = {
+  const spec: ParsedExecOptions = {
     kv: kvSelectors.length + templates.size === 0 ? undefined : { selectors: kvSelectors, templates, isWatched },
     certificates: roles('cert'),
     ssh: roles('ssh'),
@@ -103,12 +103,12 @@ function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionV
     if (choices !== undefined && !given.every((value) => choices.includes(value))) {
       throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
     }
-    settings[name] = name === 'preset' || name === 'env' ? given : (readRoleSetting(role, name) ?? '');
+    settings[name] = name === 'preset' || name === 'env' ? given : (readRoleOptionSetting(role, name) ?? '');
   }
   return { ...values, ...settings, prefix: readVariableNameSetting(role, 'prefix') ?? '' };
 }
 
-function assertConsistent(spec: ExecSpec, values: ExecOptionValues): void {
+function assertConsistent(spec: ParsedExecOptions, values: ExecOptionValues): void {
   const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes, plain } = spec;
   const roles = [certificates, ssh, transit, kubernetes, databases, reads, writes].flat();
   if (values.watch === true && kv === undefined && reads.length === 0) {
@@ -138,7 +138,7 @@ function assertConsistent(spec: ExecSpec, values: ExecOptionValues): void {
   }
 }
 
-function listIneffectiveOptions(spec: ExecSpec, values: ExecOptionValues): readonly string[] {
+function listIneffectiveOptions(spec: ParsedExecOptions, values: ExecOptionValues): readonly string[] {
   const { certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
   const tokens = [transit, kubernetes, databases, reads, writes].flat();
   const requirements = [
@@ -154,9 +154,9 @@ function listIneffectiveOptions(spec: ExecSpec, values: ExecOptionValues): reado
   );
 }
 
-interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvSecretProviderSpec, 'templates'> {
+interface Variables extends Pick<ParsedExecOptions, 'plain'>, Pick<KvSecretProviderSpec, 'templates'> {
   /** Replaces variables in a path. */
-  readonly expand: <S extends SecretSelector>(selector: S) => S;
+  readonly expand: <S extends SecretFieldSelector>(selector: S) => S;
 }
 
 /** Reads the environment and env files; a later file wins. @throws QuorateError `document-invalid`, `file-missing`. */
@@ -175,10 +175,11 @@ async function readVariables(context: CommandContext, files: readonly string[]):
         warn(`${name} is not set, so the path ${stripQueryString(selector.path)} is used literally`);
       reported.add(name);
     });
-  const templates = new Map<string, VariableTemplate>();
+  const templates = new Map<string, EnvValueWithSecretReferences>();
   for (const [name, value] of all) {
     // Only files have references within a text.
-    const template = fromFiles.has(name) || value.startsWith('kv://') ? parseVariableTemplate(name, value) : undefined;
+    const template =
+      fromFiles.has(name) || value.startsWith('kv://') ? parseEnvValueWithSecretReferences(name, value) : undefined;
     if (template !== undefined)
       templates.set(
         name,

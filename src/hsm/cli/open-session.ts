@@ -9,10 +9,10 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { logInToHsmOnce, checkPinLockout } from '../login.ts';
 import { findInstalledPkcs11Libraries } from '../library-paths.ts';
 import { validateHsmPin, MAX_PIN_BYTES } from '../kms/pin.ts';
-import type { IsolatedPkcs11Library } from '../pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from '../pkcs11/isolated-library.ts';
 import { parseSlot, type HsmToken, type HsmTokenSelector } from '../pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from '../pkcs11/ipc-messages.ts';
-import type { PinOptionValues } from './pin-options.ts';
+import type { OutOfProcessPkcs11Session } from '../pkcs11/ipc-messages.ts';
+import type { HsmPinOptionValues } from './pin-options.ts';
 import { createPkcs11Opener } from './open-pkcs11.ts';
 
 export const pkcs11ModuleOptions = {
@@ -39,7 +39,10 @@ interface TokenValues extends ModuleValues {
 }
 
 /** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openIsolatedPkcs11Library`. */
-export async function openPkcs11Module(context: CommandContext, values: ModuleValues): Promise<IsolatedPkcs11Library> {
+export async function openPkcs11Module(
+  context: CommandContext,
+  values: ModuleValues,
+): Promise<OutOfProcessPkcs11Library> {
   const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
   if (named === '') {
     const [found] = findInstalledPkcs11Libraries();
@@ -71,7 +74,7 @@ export function parseTokenSelector({ token: label, serial, slot: text }: TokenVa
  */
 export async function readPinFromOptions(
   context: CommandContext,
-  values: PinOptionValues,
+  values: HsmPinOptionValues,
   question: string,
 ): Promise<Secret> {
   const { 'pin-file': file, 'pin-fd': descriptor, 'pin-credential': credential } = values;
@@ -114,9 +117,9 @@ export async function promptForPin(context: CommandContext, question: string, in
  */
 export async function withHsmSession<T>(
   context: CommandContext,
-  values: TokenValues & PinOptionValues,
+  values: TokenValues & HsmPinOptionValues,
   options: { readonly write?: boolean },
-  use: (session: IsolatedPkcs11Session, library: IsolatedPkcs11Library, token: HsmToken) => Promise<T>,
+  use: (session: OutOfProcessPkcs11Session, library: OutOfProcessPkcs11Library, token: HsmToken) => Promise<T>,
 ): Promise<T> {
   const choice = parseTokenSelector(values);
   const library = await openPkcs11Module(context, values);

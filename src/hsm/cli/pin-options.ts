@@ -1,4 +1,4 @@
-export const pinOptions = {
+export const hsmPinOptions = {
   'pin-file': { value: 'FILE', description: 'read the user PIN from this file (mode 0600)' },
   'pin-fd': { value: 'N', description: 'read the PIN from this file descriptor; 0 is standard input' },
   'pin-credential': { value: 'NAME', description: 'read the PIN from this systemd credential' },
@@ -7,11 +7,11 @@ export const pinOptions = {
 
 /** The same, for tokens that open without a PIN too. */
 export const hsmLoginOptions = {
-  ...pinOptions,
+  ...hsmPinOptions,
   'without-pin': { description: 'the PIN is entered on the device, or the HSM needs none' },
 } as const;
 
-export interface PinOptionValues {
+export interface HsmPinOptionValues {
   readonly 'without-pin'?: boolean;
   readonly 'pin-file'?: string;
   readonly 'pin-fd'?: string | undefined;

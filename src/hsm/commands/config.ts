@@ -11,7 +11,7 @@ import { parseKeyId } from '../seal-keys.ts';
 import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import {
   type HsmPinLocation,
-  type SealStanzaHsmToken,
+  type HsmTokenInSealStanza,
   renderSealStanza,
   type ServerVariant,
   SERVER_VARIANTS,
@@ -20,7 +20,7 @@ import { PLUGIN_FILE_NAME, renderPluginStanza } from '../kms/install.ts';
 import type { HsmTokenSelector } from '../pkcs11/token.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import { UNKNOWN_SERVER_ENVIRONMENT, loadServerConfig } from './load-server-config.ts';
+import { PLACEHOLDER_SERVER_ENV_VARS, loadServerConfig } from './load-server-config.ts';
 import { pkcs11ModuleOptions, openPkcs11Module, readPinFromOptions } from '../cli/open-session.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
@@ -103,7 +103,7 @@ function parseServerOption(values: Values): ServerVariant {
 async function check(context: CommandContext, values: Values, path: string): Promise<ExitStatus> {
   const server = parseServerOption(values);
   const config = await loadServerConfig(context, path);
-  const { findings } = checkSealConfig(config, server, UNKNOWN_SERVER_ENVIRONMENT, { isEnvironmentKnown: false });
+  const { findings } = checkSealConfig(config, server, PLACEHOLDER_SERVER_ENV_VARS, { isEnvironmentKnown: false });
   context.output.result({ findings: findings.map(toFindingJson) }, () =>
     renderFindings(findings, context.output.paint),
   );
@@ -123,7 +123,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   const rsa = values.type === 'rsa';
   const plugin = server === 'openbao' ? await installedPlugin(context, values['plugin-dir']) : [];
   const library = await openPkcs11Module(context, values);
-  const tokens: SealStanzaHsmToken[] = [];
+  const tokens: HsmTokenInSealStanza[] = [];
   for (const [index, choice] of choices.entries()) {
     // By serial too: another token under the same label is then no seal.
     const { label, serial, slot } = await library.findToken(choice);

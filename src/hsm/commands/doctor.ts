@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, type ExitStatus, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { type ServerUser, findSystemUser } from '../file-permissions.ts';
+import { type VaultServerUnixUser, findSystemUser } from '../file-permissions.ts';
 import {
   checkSealConfig,
   checkEnvironmentOverrides,
@@ -19,7 +19,7 @@ import { readSealDataFromStorage, type StoredSealData } from '../read-stored-sea
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './load-server-config.ts';
+import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 
@@ -133,9 +133,9 @@ interface DoctorContext {
   readonly known: Readonly<Record<string, string | undefined>>;
   /** That the server has its plugins in. */
   readonly folder: string | undefined;
-  readonly user: ServerUser | undefined;
+  readonly user: VaultServerUnixUser | undefined;
   /** Whom libraries and plugins are run as. */
-  readonly as: ServerUser | undefined;
+  readonly as: VaultServerUnixUser | undefined;
   /** What the server has stored under its seal, where that is known. */
   readonly stored: StoredSealData | undefined;
 }
@@ -180,7 +180,7 @@ async function checkSeal(
 ): Promise<{ readonly findings: readonly Finding[]; readonly spared: readonly Finding[] }> {
   const { seal, plugin } = found;
   const env = buildPluginEnvironment(plugin, known);
-  const { open } = createHsmTokenAccess(context, env, as);
+  const { open } = createHsmConnectionContext(context, env, as);
   // As long as the server's own seal would wait.
   const patience = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
   const tools: HsmTokenCheckOptions = { env, user, open: (lib, options) => open(lib, { ...patience, ...options }) };
@@ -263,7 +263,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
   ];
 }
 
-async function serverUser(name: string | undefined): Promise<ServerUser | undefined> {
+async function serverUser(name: string | undefined): Promise<VaultServerUnixUser | undefined> {
   if (name === undefined) return undefined;
   const user = findSystemUser(name, await readTextFile('/etc/passwd'), await readTextFile('/etc/group'));
   if (user !== undefined) return user;

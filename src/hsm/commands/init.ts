@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { IsolatedPkcs11Library } from '../pkcs11/isolated-library.ts';
+import type { OutOfProcessPkcs11Library } from '../pkcs11/isolated-library.ts';
 import type { HsmToken, HsmTokenSelector } from '../pkcs11/token.ts';
 import {
   promptForPin,
@@ -128,7 +128,7 @@ interface InitOrder {
  *   label; `hsm-token-missing`, `hsm-token-ambiguous`.
  */
 async function prepareToken(
-  library: IsolatedPkcs11Library,
+  library: OutOfProcessPkcs11Library,
   choice: HsmTokenSelector,
   { label, erase }: InitOrder,
 ): Promise<{ readonly token: HsmToken; readonly objects: string }> {

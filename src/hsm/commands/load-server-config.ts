@@ -4,8 +4,8 @@ import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import type { ServerUser } from '../file-permissions.ts';
-import type { HsmTokenAccess } from '../configured-hsm-token.ts';
+import type { VaultServerUnixUser } from '../file-permissions.ts';
+import type { HsmConnectionContext } from '../configured-hsm-token.ts';
 import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
@@ -41,7 +41,7 @@ export async function loadServerConfig(context: CommandContext, path: string): P
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A server's environment of which nothing is known, not even the folder that its systemd credentials are in. */
-export const UNKNOWN_SERVER_ENVIRONMENT: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };
+export const PLACEHOLDER_SERVER_ENV_VARS: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };
 
 /**
  * A server's environment as far as it is known: that of whoever runs this, without logins.
@@ -51,7 +51,7 @@ export function buildServerEnvironment({ cwd, env }: CommandContext, credentials
   const folder = credentials ?? env['CREDENTIALS_DIRECTORY'] ?? '';
   return {
     ...Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
-    ...(folder === '' ? UNKNOWN_SERVER_ENVIRONMENT : { CREDENTIALS_DIRECTORY: resolve(cwd, folder) }),
+    ...(folder === '' ? PLACEHOLDER_SERVER_ENV_VARS : { CREDENTIALS_DIRECTORY: resolve(cwd, folder) }),
   };
 }
 
@@ -59,7 +59,11 @@ export function buildServerEnvironment({ cwd, env }: CommandContext, credentials
  * Has libraries meet the environment that the plugin has.
  * @param user whom they run as, where whoever runs this is root.
  */
-export const createHsmTokenAccess = (context: CommandContext, env: Environment, user?: ServerUser): HsmTokenAccess => ({
+export const createHsmConnectionContext = (
+  context: CommandContext,
+  env: Environment,
+  user?: VaultServerUnixUser,
+): HsmConnectionContext => ({
   env,
   open: (path, options) => createPkcs11Opener(context)(path, { env, ...omitUndefined({ user }), ...options }),
 });

@@ -3,7 +3,12 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { checkSealConfig, listKeyLabelOverrides, QUORATE_KMS_SEAL_TYPE, readHsmSealSettings } from '../check-config.ts';
+import {
+  checkSealConfig,
+  listSettingsOverridingKeyLabel,
+  QUORATE_KMS_SEAL_TYPE,
+  readHsmSealSettings,
+} from '../check-config.ts';
 import { hasErrorFinding } from '../../core/finding.ts';
 import {
   isConfiguredSealKey,
@@ -21,8 +26,8 @@ import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import type { HsmTokenAccess } from '../configured-hsm-token.ts';
-import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './load-server-config.ts';
+import type { HsmConnectionContext } from '../configured-hsm-token.ts';
+import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
 import { replaceControlCharacters } from './format.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
@@ -63,7 +68,7 @@ export const command = defineCommand({
     }
     const settings = readHsmSealSettings(found, 'openbao', known);
     const env = buildPluginEnvironment(found.plugin, known);
-    const tools = createHsmTokenAccess(context, env);
+    const tools = createHsmConnectionContext(context, env);
     const { label, snapshot = [] } = values;
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
@@ -74,7 +79,7 @@ export const command = defineCommand({
     if (label === undefined) return verifySnapshots(context, settings, tools, snapshot);
     return prepare(context, settings, tools, {
       label,
-      overriding: listKeyLabelOverrides(found.seal, readSealEnvironment(env)),
+      overriding: listSettingsOverridingKeyLabel(found.seal, readSealEnvironment(env)),
     });
   },
 });
@@ -82,7 +87,7 @@ export const command = defineCommand({
 async function prepare(
   context: CommandContext,
   settings: SealSettings,
-  tools: HsmTokenAccess,
+  tools: HsmConnectionContext,
   { label, overriding }: { readonly label: string; readonly overriding: readonly string[] },
 ): Promise<undefined> {
   const prepared: PreparedKeyRotation[] = [];
@@ -135,7 +140,7 @@ interface SnapshotVerdict {
 async function verifySnapshots(
   context: CommandContext,
   settings: SealSettings,
-  tools: HsmTokenAccess,
+  tools: HsmConnectionContext,
   files: readonly string[],
 ): Promise<ExitStatus> {
   const present = await context.output.progress('checking the tokens', () => readCurrentSealKeys(settings, tools));

@@ -101,7 +101,7 @@ const COMMON: ReadonlySet<string> = new Set([
 ]);
 
 /** What the server must not show. */
-export const SENSITIVE_KEYS = ['pin', ...Array.from({ length: 16 }, (_, index) => `token${index + 1}_pin`)];
+export const SENSITIVE_SEAL_SETTINGS = ['pin', ...Array.from({ length: 16 }, (_, index) => `token${index + 1}_pin`)];
 
 const MAX_TOKENS = 16;
 const NUMBERED = /^token([1-9]\d?)_([a-z_]+)$/;
@@ -139,7 +139,7 @@ export function parseSealSettings(
   );
 }
 
-export interface SettingProblem {
+export interface SealSettingProblem {
   readonly message: string;
   /** The setting that is missing, if an environment variable could supply it. */
   readonly missingSetting?: string;
@@ -150,8 +150,8 @@ export function validateSealSettings(
   config: ReadonlyMap<string, string>,
   env: Environment,
   disallowEnvironment = false,
-): { readonly settings: SealSettings; readonly problems: readonly SettingProblem[] } {
-  const faults: SettingProblem[] = [];
+): { readonly settings: SealSettings; readonly problems: readonly SealSettingProblem[] } {
+  const faults: SealSettingProblem[] = [];
   const common = new Map<string, string>();
   const numbered = new Map<number, Map<string, string>>();
   for (const [key, value] of config) {
@@ -195,14 +195,14 @@ export function validateSealSettings(
 }
 
 /** A setting of a seal that comes from its environment. */
-export interface SealEnvironmentSetting {
+export interface SealSettingFromEnvVariable {
   readonly variable: string;
   /** What the stanza calls it. */
   readonly key: string;
   readonly value: string;
 }
 
-export function readSealEnvironment(env: Environment): readonly SealEnvironmentSetting[] {
+export function readSealEnvironment(env: Environment): readonly SealSettingFromEnvVariable[] {
   return TOKEN_KEYS.flatMap((key) => {
     const variable = `BAO_HSM_${key.toUpperCase()}`;
     const value = env[variable] ?? '';
@@ -217,7 +217,7 @@ function isTokenKey(key: string | undefined): key is TokenKey {
 function severalTokens(
   numbered: ReadonlyMap<number, ReadonlyMap<string, string>>,
   common: ReadonlyMap<string, string>,
-  faults: SettingProblem[],
+  faults: SealSettingProblem[],
 ): [number, ReadonlyMap<string, string>][] {
   const numbers = [...numbered.keys()].sort((a, b) => a - b);
   if (numbers.length > MAX_TOKENS) faults.push({ message: `a seal can have at most ${MAX_TOKENS} HSM tokens` });
@@ -239,7 +239,7 @@ function readToken(
   prefix: string,
   values: ReadonlyMap<string, string>,
   env: Environment,
-  faults: SettingProblem[],
+  faults: SealSettingProblem[],
 ): HsmTokenSettings {
   const text = (key: TokenKey): string | undefined => {
     const value = values.get(key) ?? '';
@@ -329,7 +329,7 @@ function readWhole(
   text: string | undefined,
   key: string,
   { least, most, otherwise }: { readonly least: number; readonly most: number; readonly otherwise: number },
-  faults: SettingProblem[],
+  faults: SealSettingProblem[],
 ): number {
   if (text === undefined || text === '') return otherwise;
   const value = Number(text);

@@ -1,6 +1,12 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
-import { decryptData, type SealEnvelope, DATA_KEY_BYTES, buildShareAad, type WrappedShare } from './envelope.ts';
+import {
+  decryptData,
+  type SealEnvelope,
+  DATA_KEY_BYTES,
+  buildShareAad,
+  type HsmEncryptedDataKeyShare,
+} from './envelope.ts';
 import type { HsmTokenClient } from './hsm-token-client.ts';
 
 /*
@@ -18,7 +24,7 @@ export async function splitDataKey(key: Uint8Array, count: number, threshold: nu
  * Every key that `threshold` of `parts` make, one after the other: with parts that are all as they should be the first
  * is the key, and only who decrypts with it can tell. The caller wipes each.
  */
-export async function* reconstructCandidateDataKeys(
+export async function* combineShareSubsetsIntoDataKeys(
   parts: readonly Uint8Array[],
   threshold: number,
 ): AsyncGenerator<Uint8Array> {
@@ -53,7 +59,7 @@ function candidates(
   envelope: SealEnvelope,
   token: HsmTokenClient,
   all: readonly HsmTokenClient[],
-): readonly WrappedShare[] {
+): readonly HsmEncryptedDataKeyShare[] {
   const own = findDataKeySharesForHsmToken(token, envelope);
   if (own.length > 0) return own;
   const names = new Set(all.map(({ settings }) => settings.name));
@@ -64,7 +70,7 @@ function candidates(
 export function findDataKeySharesForHsmToken(
   { settings: { name, serial } }: HsmTokenClient,
   { shares }: SealEnvelope,
-): readonly WrappedShare[] {
+): readonly HsmEncryptedDataKeyShare[] {
   return shares.filter((share) => share.token === name || (serial !== undefined && share.serial === serial));
 }
 
@@ -91,12 +97,12 @@ export async function unwrapDataKeyShare(
 }
 
 /** Decrypts a blob's data with decrypted shares; undefined where these, or too few of them, do not make its key. */
-export async function decryptWithShares(
+export async function decryptWithDataKeyShares(
   parts: readonly Uint8Array[],
   envelope: SealEnvelope,
   aad: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  for await (const key of reconstructCandidateDataKeys(parts, envelope.threshold)) {
+  for await (const key of combineShareSubsetsIntoDataKeys(parts, envelope.threshold)) {
     try {
       if (key.length !== DATA_KEY_BYTES) continue;
       const plaintext = decryptData(key, envelope, aad);

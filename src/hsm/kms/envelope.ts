@@ -31,7 +31,7 @@ export interface HsmKeyReference {
 }
 
 /** One token's part of the data key, encrypted by the token. */
-export interface WrappedShare extends HsmKeyReference {
+export interface HsmEncryptedDataKeyShare extends HsmKeyReference {
   /** The token's name in the configuration. */
   readonly token: string;
   /** RSA-OAEP only. */
@@ -45,7 +45,7 @@ export interface WrappedShare extends HsmKeyReference {
 export interface SealEnvelope {
   /** How many shares make the data key; with 1 each share is the data key. */
   readonly threshold: number;
-  readonly shares: readonly WrappedShare[];
+  readonly shares: readonly HsmEncryptedDataKeyShare[];
   readonly nonce: Uint8Array;
   /** With the tag at the end. */
   readonly data: Uint8Array;
@@ -59,7 +59,10 @@ export function buildShareAad(threshold: number, token: string, nonce: Uint8Arra
 }
 
 /** The shares as they are stored. */
-export function encodeWrappedShares(threshold: number, shares: readonly WrappedShare[]): Uint8Array {
+export function encodeEncryptedDataKeyShares(
+  threshold: number,
+  shares: readonly HsmEncryptedDataKeyShare[],
+): Uint8Array {
   const list = shares.map(({ iv, text, token, serial, key, id, mechanism, hash }) => ({
     ...{ token, serial, key, id, mechanism },
     ...omitUndefined({ hash }),
@@ -131,7 +134,7 @@ export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): S
   return { threshold, shares, nonce: iv, data: ciphertext, wrapped: wrappedKey };
 }
 
-function readShare(value: unknown): WrappedShare {
+function readShare(value: unknown): HsmEncryptedDataKeyShare {
   const entry = isRecord(value) ? value : {};
   const text = (name: string): string => {
     const found = entry[name];

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { type PinSource, parseSealSettings, SENSITIVE_KEYS } from './configuration.ts';
+import { type PinSource, parseSealSettings, SENSITIVE_SEAL_SETTINGS } from './configuration.ts';
 import { SEAL_TYPE } from './envelope.ts';
 import { GrpcError, GRPC_NOT_FOUND } from './grpc.ts';
 import type { PluginLogger } from './log.ts';
@@ -97,7 +97,7 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
         seal.close();
         return EMPTY.slice();
       }),
-      '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFieldsResponse(SENSITIVE_KEYS)),
+      '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFieldsResponse(SENSITIVE_SEAL_SETTINGS)),
       '/grpc.health.v1.Health/Check': () => Promise.resolve(encodeProtobuf([1, SERVING])),
       '/plugin.GRPCController/Shutdown': (bytes) => {
         surroundings.shutdown();

@@ -24,7 +24,7 @@ interface Launch {
 type NotLaunched = { readonly refusal: string };
 
 /** Reads how the server launched this process. */
-export function readLaunchEnvironment(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
+export function readPluginLaunchVariables(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
   if (env[PLUGIN_MAGIC_COOKIE.name] !== PLUGIN_MAGIC_COOKIE.value) {
     return {
       refusal:

@@ -5,7 +5,7 @@ import { encryptOaep, createRsaPublicKey } from '../pkcs11/mechanisms.ts';
 import type { Pkcs11Session } from '../pkcs11/session.ts';
 import type { HsmToken } from '../pkcs11/token.ts';
 import { type Pkcs11KeyInfo, buildKeyQuery } from '../pkcs11/keys.ts';
-import type { HsmKeyInSlot, SealMechanism, WrappedShare } from './envelope.ts';
+import type { HsmKeyInSlot, SealMechanism, HsmEncryptedDataKeyShare } from './envelope.ts';
 import { classifyLoginFailure, type PinLockoutGuard } from './pin-lockout-guard.ts';
 import { readPin } from './pin.ts';
 import type { HsmTokenSettings } from './configuration.ts';
@@ -58,7 +58,7 @@ export class HsmTokenSession {
   }
 
   /** Has the token encrypt its part of a data key, with a key that has been seen to decrypt. */
-  wrap(part: Uint8Array, context: Uint8Array): WrappedShare & HsmKeyInSlot {
+  wrap(part: Uint8Array, context: Uint8Array): HsmEncryptedDataKeyShare & HsmKeyInSlot {
     return this.#twice(() => {
       const opened = this.#open();
       const { session } = opened;
@@ -72,7 +72,7 @@ export class HsmTokenSession {
   }
 
   /** Has the token decrypt what `wrap` made, by the key that made it, else by the configured one. The caller wipes. */
-  unwrap(share: WrappedShare, context: Uint8Array): Uint8Array {
+  unwrap(share: HsmEncryptedDataKeyShare, context: Uint8Array): Uint8Array {
     return this.#twice(() => {
       const { session, serial } = this.#open();
       const key = this.#keyOf(session, share);
@@ -181,7 +181,7 @@ export class HsmTokenSession {
   }
 
   /** The key that a share names, so that a seal decrypts with the old key after a new one was configured. */
-  #keyOf(session: Pkcs11Session, { key, id, mechanism }: WrappedShare): SealKey {
+  #keyOf(session: Pkcs11Session, { key, id, mechanism }: HsmEncryptedDataKeyShare): SealKey {
     try {
       return this.#find(session, { label: key, id: id === '' ? undefined : id, mechanism });
     } catch (error) {
@@ -216,7 +216,7 @@ function used({ serial, slot }: Opened, { decrypt: { label }, id, mechanism }: S
   return { serial, slot, key: label, id, mechanism };
 }
 
-type Text = Pick<WrappedShare, 'hash' | 'iv' | 'text'>;
+type Text = Pick<HsmEncryptedDataKeyShare, 'hash' | 'iv' | 'text'>;
 
 function encrypt(
   session: Pkcs11Session,
@@ -243,7 +243,7 @@ function encrypt(
 function decrypt(
   session: Pkcs11Session,
   key: SealKey,
-  { mechanism, hash, iv, text }: Text & Pick<WrappedShare, 'mechanism'>,
+  { mechanism, hash, iv, text }: Text & Pick<HsmEncryptedDataKeyShare, 'mechanism'>,
   context: Uint8Array,
 ): Uint8Array {
   if (mechanism === 'aes-gcm') {

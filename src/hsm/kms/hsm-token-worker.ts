@@ -5,7 +5,7 @@ import type { PinAttemptHistory } from './pin-lockout-guard.ts';
 import type {
   HsmWorkerMethodName,
   HsmWorkerMethods,
-  PinHistoryUpdate,
+  PinAttemptHistoryMessage,
   HsmWorkerReply,
   HsmWorkerRequest,
   HsmWorkerStartupData,
@@ -62,7 +62,7 @@ export class HsmTokenWorker {
     this.#host = start(
       program.threadCode(),
       { ...data, addon: addon.path },
-      (message: HsmWorkerReply | PinHistoryUpdate) => {
+      (message: HsmWorkerReply | PinAttemptHistoryMessage) => {
         if ('pins' in message) {
           learnt(message.pins);
           return;
@@ -159,7 +159,7 @@ interface TokenHost {
 type Start = (
   code: string,
   data: HsmWorkerStartupData,
-  said: (message: HsmWorkerReply | PinHistoryUpdate) => void,
+  said: (message: HsmWorkerReply | PinAttemptHistoryMessage) => void,
   ended: () => void,
 ) => TokenHost;
 

@@ -32,7 +32,7 @@ export function setLogDescriptor(descriptor: number): void {
 }
 
 /** Writes to the server's log at once. The server may be gone: then nobody is left to read it. */
-export const logToServer: PluginLogger = (level, text, fields) => {
+export const writeToServerLog: PluginLogger = (level, text, fields) => {
   try {
     writeSync(log, formatPluginLogLine(level, text, fields));
   } catch {
@@ -52,7 +52,7 @@ const [BYTES, LINES, CHARACTERS] = [16 << 10, 20, 400];
  * @param file takes the place of standard error from now on. @param pins as they are now; wiped.
  * @returns what logs the rest, for the end.
  */
-export function forwardLibraryOutput(file: string, log: PluginLogger, pins: () => readonly Secret[]): () => void {
+export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: () => readonly Secret[]): () => void {
   closeSync(STDERR);
   // It gets the lowest number that is free.
   openSync(file, 'a+', 0o600);

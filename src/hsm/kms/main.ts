@@ -1,6 +1,6 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
-import { logToServer } from './log.ts';
+import { writeToServerLog } from './log.ts';
 import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBundleLayout } from './plugin-bundle.ts';
 import { runPlugin } from './plugin.ts';
 
@@ -21,7 +21,7 @@ async function main([file = '', action, folder]: readonly string[]): Promise<voi
 main(process.argv.slice(1)).catch((error: unknown) => {
   const words = isQuorateError(error) ? error.message : `an unexpected error (${kind(error)}); this is a bug`;
   if (process.stderr.isTTY) writeSync(2, `error  ${words}\n`);
-  else logToServer('error', `quorate-kms does not start: ${words}`);
+  else writeToServerLog('error', `quorate-kms does not start: ${words}`);
   process.exitCode = 1;
 });
 

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { QuorateError } from '../../core/errors.ts';
 import { MAX_SOCKET_PATH_BYTES } from '../../core/platform/system.ts';
 import type { Secret } from '../../core/secret.ts';
-import { formatHandshakeLine, readLaunchEnvironment, generatePluginCertificate } from './handshake.ts';
-import { forwardLibraryOutput, setLogDescriptor, logToServer } from './log.ts';
+import { formatHandshakeLine, readPluginLaunchVariables, generatePluginCertificate } from './handshake.ts';
+import { logPkcs11LibraryOutput, setLogDescriptor, writeToServerLog } from './log.ts';
 import { type PluginBundle, createTempFolderError } from './plugin-bundle.ts';
 import { readPin } from './pin.ts';
 import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
@@ -32,7 +32,7 @@ export async function runPlugin(
 ): Promise<void> {
   // Before anything that takes time: the server may end meanwhile, and another process take its place.
   const parent = process.ppid;
-  const launch = readLaunchEnvironment(env);
+  const launch = readPluginLaunchVariables(env);
   if ('refusal' in launch) throw new QuorateError('usage', launch.refusal);
   // Ctrl-C reaches the whole group, and systemd's SIGTERM the whole unit, before the server has finished with the seal.
   // The inspector, which shows memory to others, opens on SIGUSR1 unless somebody listens.
@@ -40,7 +40,7 @@ export async function runPlugin(
   const folder = privateFolder(launch.socketParent);
   setLogDescriptor(SERVER_LOG_DESCRIPTOR);
   const pins = new Set<PinSource>();
-  const forward = forwardLibraryOutput(join(folder.path, 'messages'), logToServer, () => readable(pins, env));
+  const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () => readable(pins, env));
   const end = (): void => {
     forward();
     folder.remove();
@@ -50,7 +50,7 @@ export async function runPlugin(
   const own = generatePluginCertificate();
   const methods = createKmsMethods({
     env,
-    log: logToServer,
+    log: writeToServerLog,
     tell: (state) => {
       process.title = formatProcessTitle(program.file, state);
     },
@@ -85,7 +85,10 @@ export async function runPlugin(
     setTimeout(end, FAREWELL * 2).unref();
   }
   process.on('uncaughtException', (error) => {
-    logToServer('error', `an unexpected error (${error.name}); this is a bug, and the server will restart quorate-kms`);
+    writeToServerLog(
+      'error',
+      `an unexpected error (${error.name}); this is a bug, and the server will restart quorate-kms`,
+    );
     end();
   });
   process.on('exit', () => {

@@ -1,6 +1,11 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { splitDataKey, decryptWithShares, findDataKeySharesForHsmToken, unwrapDataKeyShare } from './data-key.ts';
+import {
+  splitDataKey,
+  decryptWithDataKeyShares,
+  findDataKeySharesForHsmToken,
+  unwrapDataKeyShare,
+} from './data-key.ts';
 import {
   encryptData,
   type SealEnvelope,
@@ -9,8 +14,8 @@ import {
   NONCE_BYTES,
   readEnvelope,
   buildShareAad,
-  type WrappedShare,
-  encodeWrappedShares,
+  type HsmEncryptedDataKeyShare,
+  encodeEncryptedDataKeyShares,
   type HsmKeyInSlot,
 } from './envelope.ts';
 import { type HsmKeysByTokenName, detectStoredKeyType, SealHealthMonitor } from './seal-health.ts';
@@ -116,7 +121,7 @@ export class HsmSeal {
     const [key, nonce] = [random.subarray(0, DATA_KEY_BYTES), random.slice(DATA_KEY_BYTES)];
     const parts = await splitDataKey(key, this.#tokens.length, threshold);
     try {
-      const answers = await this.#group.ask<WrappedShare & HsmKeyInSlot>(
+      const answers = await this.#group.ask<HsmEncryptedDataKeyShare & HsmKeyInSlot>(
         (token, index) =>
           token.ask('wrap', {
             part: parts[index] ?? new Uint8Array(),
@@ -126,7 +131,7 @@ export class HsmSeal {
       );
       const made = this.#group.enough(answers, encryptMin, 'encryption');
       this.#recognise(made);
-      const wrapped = encodeWrappedShares(
+      const wrapped = encodeEncryptedDataKeyShares(
         threshold,
         made.map(({ value }) => value),
       );
@@ -198,7 +203,7 @@ export class HsmSeal {
             return;
           }
           parts.push(part);
-          const plaintext = parts.length < threshold ? undefined : await decryptWithShares(parts, envelope, aad);
+          const plaintext = parts.length < threshold ? undefined : await decryptWithDataKeyShares(parts, envelope, aad);
           if (plaintext === undefined) return;
           settle();
           resolve({ plaintext, answers });

@@ -1,6 +1,6 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { HsmKeyInSlot, WrappedShare } from './envelope.ts';
+import type { HsmKeyInSlot, HsmEncryptedDataKeyShare } from './envelope.ts';
 import { type PinAttemptHistory, PinLockoutGuard } from './pin-lockout-guard.ts';
 import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
 import type { HsmTokenSettings } from './configuration.ts';
@@ -14,10 +14,10 @@ export interface HsmWorkerMethods {
   readonly reinitialise: { readonly ask: object; readonly answer: undefined };
   readonly wrap: {
     readonly ask: { readonly part: Uint8Array; readonly context: Uint8Array };
-    readonly answer: WrappedShare & HsmKeyInSlot;
+    readonly answer: HsmEncryptedDataKeyShare & HsmKeyInSlot;
   };
   readonly unwrap: {
-    readonly ask: { readonly share: WrappedShare; readonly context: Uint8Array };
+    readonly ask: { readonly share: HsmEncryptedDataKeyShare; readonly context: Uint8Array };
     readonly answer: Uint8Array;
   };
 }
@@ -30,7 +30,7 @@ export type HsmWorkerReply =
   | { readonly id: number; readonly answer: HsmWorkerMethods[HsmWorkerMethodName]['answer'] }
   | { readonly id: number; readonly failure: { readonly code: ErrorCode; readonly message: string } };
 /** What a thread says unasked, also before a login that never ends. */
-export interface PinHistoryUpdate {
+export interface PinAttemptHistoryMessage {
   readonly pins: PinAttemptHistory;
 }
 
@@ -49,7 +49,7 @@ function serveToken(): void {
   if (port === null) throw new QuorateError('bug', 'a token is served in a thread of its own');
   const { settings, pins } = workerData as HsmWorkerStartupData;
   const memory = new PinLockoutGuard(pins, (known) => {
-    port.postMessage({ pins: known } satisfies PinHistoryUpdate);
+    port.postMessage({ pins: known } satisfies PinAttemptHistoryMessage);
   });
   const token = new HsmTokenSession(settings, process.env, memory);
   const worked = collectGarbageWhenIdle();

@@ -36,7 +36,13 @@ export function signP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Hand
  * See `Session.deriveP256`. What is derived is a session object that can be read, and is destroyed at once.
  * @throws QuorateError as `toPkcs11Error`; `hsm-failed` when the token does not give 32 bytes.
  */
-export function deriveP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Handle, point: Uint8Array): Uint8Array {
+export function deriveP256SharedSecret(
+  p: Pkcs11js,
+  module: PKCS11,
+  session: Handle,
+  key: Handle,
+  point: Uint8Array,
+): Uint8Array {
   const mechanism = {
     mechanism: p.CKM_ECDH1_DERIVE,
     parameter: { type: p.CK_PARAMS_EC_DH, kdf: p.CKD_NULL, publicData: Buffer.from(point) },

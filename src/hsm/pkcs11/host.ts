@@ -6,8 +6,8 @@ import type { Pkcs11Session } from './session.ts';
 import {
   serialiseError,
   type UnixUserAndGroupIds,
-  type Pkcs11HostReply,
-  type Pkcs11HostRequest,
+  type Pkcs11ChildProcessReply,
+  type Pkcs11ChildProcessRequest,
   deserialiseSecrets,
 } from './ipc-messages.ts';
 
@@ -20,7 +20,7 @@ let library: Pkcs11Library | undefined;
 const sessions = new Map<number, Pkcs11Session>();
 let last = 0;
 
-function answer({ on, method, args }: Pkcs11HostRequest): unknown {
+function answer({ on, method, args }: Pkcs11ChildProcessRequest): unknown {
   if (on === 'process') {
     const [path, user] = args as [string, UnixUserAndGroupIds | undefined];
     if (user !== undefined) become(user);
@@ -54,11 +54,11 @@ function call(target: object, method: string, args: readonly unknown[]): unknown
   return Reflect.apply(found, target, args) as unknown;
 }
 
-function reply(message: Pkcs11HostReply): void {
+function reply(message: Pkcs11ChildProcessReply): void {
   process.send?.(message);
 }
 
-process.on('message', (request: Pkcs11HostRequest) => {
+process.on('message', (request: Pkcs11ChildProcessRequest) => {
   const secrets: Secret[] = [];
   const { id } = request;
   const args = request.args.map((arg) => deserialiseSecrets(arg, secrets));

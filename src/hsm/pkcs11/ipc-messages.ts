@@ -11,7 +11,7 @@ export interface UnixUserAndGroupIds {
 }
 
 /** What is asked of the process that holds the library: `on` is the library, or the number of a session. */
-export interface Pkcs11HostRequest {
+export interface Pkcs11ChildProcessRequest {
   readonly id: number;
   readonly on: 'process' | 'library' | number;
   readonly method: string;
@@ -19,7 +19,7 @@ export interface Pkcs11HostRequest {
 }
 
 /** `ms` is the time that the call took in the library, without the way to and fro. */
-export type Pkcs11HostReply = { readonly id: number; readonly ms: number } & (
+export type Pkcs11ChildProcessReply = { readonly id: number; readonly ms: number } & (
   | { readonly value: unknown }
   | { readonly error: { readonly code: ErrorCode; readonly message: string } & QuorateErrorDetails }
 );
@@ -35,7 +35,7 @@ export type Pkcs11LibraryMethod = Exclude<
 export type Pkcs11SessionMethod = Exclude<keyof Pkcs11Session, 'close'>;
 
 /** A session of another process; its methods are those of `Pkcs11Session`, with promises. */
-export type IsolatedPkcs11Session = { readonly [K in Pkcs11SessionMethod]: Later<Pkcs11Session[K]> };
+export type OutOfProcessPkcs11Session = { readonly [K in Pkcs11SessionMethod]: Later<Pkcs11Session[K]> };
 
 const isPlain = (value: object): boolean => Object.getPrototypeOf(value) === Object.prototype;
 
@@ -64,7 +64,7 @@ export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
 }
 
 /** An error as it is sent; what is no QuorateError is a bug, of which only the kind is told. */
-export function serialiseError(error: unknown): Extract<Pkcs11HostReply, { error: unknown }>['error'] {
+export function serialiseError(error: unknown): Extract<Pkcs11ChildProcessReply, { error: unknown }>['error'] {
   if (!(error instanceof QuorateError)) {
     return {
       code: 'bug',

@@ -10,14 +10,14 @@ import {
   type Pkcs11LibraryMethod,
   serialiseSecrets,
   type UnixUserAndGroupIds,
-  type IsolatedPkcs11Session,
-  type Pkcs11HostReply,
-  type Pkcs11HostRequest,
+  type OutOfProcessPkcs11Session,
+  type Pkcs11ChildProcessReply,
+  type Pkcs11ChildProcessRequest,
   type Pkcs11SessionMethod,
 } from './ipc-messages.ts';
 
 /** A PKCS#11 library in a process of its own; methods as `Pkcs11Library` has them, with promises. */
-export type IsolatedPkcs11Library = {
+export type OutOfProcessPkcs11Library = {
   readonly [K in Pkcs11LibraryMethod]: (...args: Parameters<Pkcs11Library[K]>) => Promise<ReturnType<Pkcs11Library[K]>>;
 } & {
   readonly path: string;
@@ -25,7 +25,7 @@ export type IsolatedPkcs11Library = {
   withSession<T>(
     token: HsmToken,
     options: Pkcs11SessionOptions,
-    use: (session: IsolatedPkcs11Session) => Promise<T>,
+    use: (session: OutOfProcessPkcs11Session) => Promise<T>,
   ): Promise<T>;
   /** The milliseconds that the last answer took in the library, without the way to its process and back. */
   lastDuration(): number;
@@ -45,10 +45,10 @@ interface RemoteOptions {
 }
 
 /** `openIsolatedPkcs11Library`, with the environment of the command where none is given. */
-export type OpenPkcs11 = (
+export type Pkcs11LibraryOpener = (
   path: string,
   options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,
-) => Promise<IsolatedPkcs11Library>;
+) => Promise<OutOfProcessPkcs11Library>;
 
 const LIBRARY_METHODS: readonly Pkcs11LibraryMethod[] = [
   'info',
@@ -103,7 +103,10 @@ const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
  * process is gone. The PIN goes to it through a pipe.
  * @throws QuorateError as `openPkcs11Library`.
  */
-export async function openIsolatedPkcs11Library(path: string, options: RemoteOptions): Promise<IsolatedPkcs11Library> {
+export async function openPkcs11LibraryInChildProcess(
+  path: string,
+  options: RemoteOptions,
+): Promise<OutOfProcessPkcs11Library> {
   assertPathIsNotFileContent(path);
   const host = new Host(path, options);
   try {
@@ -114,7 +117,7 @@ export async function openIsolatedPkcs11Library(path: string, options: RemoteOpt
   }
   const methods = Object.fromEntries(
     LIBRARY_METHODS.map((method) => [method, (...args: unknown[]) => host.ask('library', method, args)]),
-  ) as Pick<IsolatedPkcs11Library, Pkcs11LibraryMethod>;
+  ) as Pick<OutOfProcessPkcs11Library, Pkcs11LibraryMethod>;
   return {
     ...methods,
     path,
@@ -122,7 +125,7 @@ export async function openIsolatedPkcs11Library(path: string, options: RemoteOpt
       const id = (await host.ask('library', 'openSession', [token, open])) as number;
       const session = Object.fromEntries(
         SESSION_METHODS.map((method) => [method, (...args: unknown[]) => host.ask(id, method, args)]),
-      ) as IsolatedPkcs11Session;
+      ) as OutOfProcessPkcs11Session;
       try {
         return await use(session);
       } finally {
@@ -170,7 +173,7 @@ class Host {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#words = new PrintedText(this.#child, env);
-    this.#child.on('message', (reply: Pkcs11HostReply) => {
+    this.#child.on('message', (reply: Pkcs11ChildProcessReply) => {
       this.#settle(reply);
     });
     this.#child.on('error', () => {
@@ -193,7 +196,7 @@ class Host {
     this.#fail(new QuorateError('cancelled', 'cancelled'));
   };
 
-  ask(on: Pkcs11HostRequest['on'], method: string, args: readonly unknown[]): Promise<unknown> {
+  ask(on: Pkcs11ChildProcessRequest['on'], method: string, args: readonly unknown[]): Promise<unknown> {
     if (this.#signal.aborted) this.#abort();
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
     const id = (this.#last += 1);
@@ -213,7 +216,12 @@ class Host {
       }, limit);
       this.#waiting.set(id, { method, timer, resolve, reject });
       const bytes: Uint8Array[] = [];
-      const request: Pkcs11HostRequest = { id, on, method, args: args.map((arg) => serialiseSecrets(arg, bytes)) };
+      const request: Pkcs11ChildProcessRequest = {
+        id,
+        on,
+        method,
+        args: args.map((arg) => serialiseSecrets(arg, bytes)),
+      };
       if (bytes.length > 0) this.#words.close();
       // The message is serialised when this returns.
       this.#child.send(request, () => undefined);
@@ -221,7 +229,7 @@ class Host {
     });
   }
 
-  #settle(reply: Pkcs11HostReply): void {
+  #settle(reply: Pkcs11ChildProcessReply): void {
     const waiting = this.#waiting.get(reply.id);
     if (waiting === undefined) return;
     this.#waiting.delete(reply.id);

@@ -2,7 +2,7 @@ import type { Handle, KeyPair, Mechanism, PKCS11 } from 'pkcs11js';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Pkcs11js } from './addon.ts';
-import { deriveP256, readP256Point, signP256 } from './elliptic-curve.ts';
+import { deriveP256SharedSecret, readP256Point, signP256 } from './elliptic-curve.ts';
 import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { Pkcs11GcmCipher, type GcmCiphertext } from './gcm.ts';
 import { RSA_PUBLIC_EXPONENT, generateAes, generateP256, generateRsa, type HsmKeySpec } from './generate-keys.ts';
@@ -181,7 +181,7 @@ export class Pkcs11Session {
    * @returns the x-coordinate of what both have in common, 32 bytes, which the caller wipes.
    */
   deriveP256(key: Pick<Pkcs11KeyInfo, 'handle'>, point: Uint8Array): Uint8Array {
-    return deriveP256(this.#pkcs11js, this.#module, this.#handle, key.handle, point);
+    return deriveP256SharedSecret(this.#pkcs11js, this.#module, this.#handle, key.handle, point);
   }
 
   destroyKey(key: Pick<Pkcs11KeyInfo, 'handle'>): void {

@@ -9,7 +9,7 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
 import type { SoftHsmSeal } from '../rehearse-auto-unseal.ts';
-import { createCeremonyAdapters, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
+import { createCeremonyDependencies, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 
@@ -124,7 +124,7 @@ export const command = defineCommand({
       agenda,
       server,
       programs,
-      tools: await createCeremonyAdapters(context),
+      tools: await createCeremonyDependencies(context),
       policy: await context.policy(),
       connect: (configFile) => context.peersOf(configFile, 'rehearsal'),
       login: async (peer, { roleId, secretIdFile }) => {

@@ -102,7 +102,7 @@ export async function runDatabaseJob(transcript: ScenarioTranscript): Promise<Da
 }
 
 /** @returns whether PostgreSQL no longer lists the user. */
-export async function checkUserDropped(transcript: ScenarioTranscript, username: string): Promise<boolean> {
+export async function checkDatabaseUserDropped(transcript: ScenarioTranscript, username: string): Promise<boolean> {
   transcript.beginStep('users', 'Ask PostgreSQL whether the user still exists');
   const users = (await transcript.run(POSTGRES_SUPERUSER, LIST_USERS)).split('\n');
   // An empty or garbled list would not contain the job's user either.
@@ -114,7 +114,10 @@ export async function checkUserDropped(transcript: ScenarioTranscript, username:
 }
 
 /** @returns whether PostgreSQL refuses the job's credential. */
-export async function checkLoginRefused(transcript: ScenarioTranscript, username: string): Promise<boolean> {
+export async function checkRevokedDatabasePasswordRejected(
+  transcript: ScenarioTranscript,
+  username: string,
+): Promise<boolean> {
   transcript.beginStep('login', 'Try to log in with the password, which the job leaked on purpose');
   const outcome = await transcript.attempt('attacker', TRY_LEAKED);
   const isRefused = outcome.status !== 0;

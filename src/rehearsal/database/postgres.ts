@@ -7,14 +7,14 @@ import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildPostgresProcessTagArgument } from '../../local-cluster/stop-running-rehearsal.ts';
+import { buildArgumentIdentifyingPostgresProcess } from '../../local-cluster/stop-running-rehearsal.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
   describeServerFailure,
   isChildProcessRunning,
   startProcessUnderWatchdog,
-  DELAYED_START_SCRIPT,
+  WAIT_THEN_EXEC_SHELL_SCRIPT,
 } from '../../local-cluster/server-process.ts';
 import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 
@@ -127,7 +127,7 @@ export class TemporaryPostgres {
       // The default socket folder belongs to the machine's own PostgreSQL.
       '--unix_socket_directories=',
       '--fsync=off',
-      buildPostgresProcessTagArgument(folder),
+      buildArgumentIdentifyingPostgresProcess(folder),
     ]);
     await this.#waitUntil(async () => {
       if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');
@@ -142,7 +142,7 @@ export class TemporaryPostgres {
     const inherited = await open(folder, 'r');
     const command = [join(binaries, program), '-D', this.#locate(DATA_FOLDER), ...args];
     try {
-      const child = spawn('/bin/sh', ['-c', DELAYED_START_SCRIPT, 'quorate-postgres', ...command], {
+      const child = spawn('/bin/sh', ['-c', WAIT_THEN_EXEC_SHELL_SCRIPT, 'quorate-postgres', ...command], {
         ...this.#account,
         cwd: '/',
         // The user's PG* variables would change the server, and a locale would translate the log.

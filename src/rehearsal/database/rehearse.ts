@@ -1,7 +1,12 @@
 import { join } from 'node:path';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import { writeRehearsalStateFile } from '../../local-cluster/stop-running-rehearsal.ts';
-import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
+import {
+  runScenario,
+  type ScenarioOptions,
+  type ScenarioResult,
+  type RehearsalScenarioContext,
+} from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import { BIN_FOLDER } from '../scenario/shell.ts';
 import {
@@ -13,8 +18,8 @@ import {
 } from './write-sample-files.ts';
 import { TemporaryPostgres } from './postgres.ts';
 import {
-  checkLoginRefused,
-  checkUserDropped,
+  checkRevokedDatabasePasswordRejected,
+  checkDatabaseUserDropped,
   createDatabaseAdminUser,
   createDatabase,
   type DatabaseJobResult,
@@ -53,7 +58,7 @@ export function rehearseDatabase(options: DatabaseOptions): Promise<DatabaseRehe
 
 async function perform(
   { server, binaries, run, keep }: DatabaseOptions,
-  { directory, transcript, log, signal, onDiscard }: ScenarioRun,
+  { directory, transcript, log, signal, onDiscard }: RehearsalScenarioContext,
 ): Promise<DatabaseRehearsal> {
   const folder = join(directory, DATABASE_REHEARSAL_FOLDERS.postgres);
   const superuser = { name: POSTGRES_SUPERUSER, password: generatePassword() };
@@ -73,8 +78,8 @@ async function perform(
   await createDatabaseAdminUser(transcript);
   await configureDatabaseEngine(transcript, cluster, directory);
   const { username, proved } = await runDatabaseJob(transcript);
-  const userDropped = await checkUserDropped(transcript, username);
-  const loginRefused = await checkLoginRefused(transcript, username);
+  const userDropped = await checkDatabaseUserDropped(transcript, username);
+  const loginRefused = await checkRevokedDatabasePasswordRejected(transcript, username);
 
   if (keep) {
     const peers = cluster.listRunning().map((peer) => ({ ...peer, name: SERVER_PRODUCT_NAMES[server.flavour] }));

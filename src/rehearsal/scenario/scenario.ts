@@ -41,7 +41,7 @@ export interface ScenarioResult {
   readonly next: readonly SuggestedCommands[];
 }
 
-export interface ScenarioRun {
+export interface RehearsalScenarioContext {
   readonly directory: string;
   readonly transcript: ScenarioTranscript;
   readonly log: string;
@@ -54,7 +54,7 @@ export interface ScenarioRun {
 interface Scenario<Result> extends ScenarioShellOptions {
   /** Completes "Starting ...". */
   readonly servers: string;
-  readonly perform: (run: ScenarioRun) => Promise<Result>;
+  readonly perform: (run: RehearsalScenarioContext) => Promise<Result>;
 }
 
 /**

@@ -4,8 +4,8 @@ import { formatRelativePath } from '../../core/text-layout.ts';
 import {
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
-  REHEARSAL_NODES,
-  type RehearsalNode,
+  REHEARSAL_MPC_NODES,
+  type RehearsalMpcNode,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
 import { quoteShellArgument } from '../scenario/command-line.ts';
@@ -16,32 +16,35 @@ import { quoteShellArgument } from '../scenario/command-line.ts';
 const WAIT = '--wait 120';
 const PROGRAM = `node ${WALLET_REHEARSAL_FILES.program}`;
 
-export const REFRESH_RELAY_COMMAND = `quorate shares refresh ${REHEARSAL_WALLET_NAME} --next ${WAIT}`;
+export const KEY_SHARE_REFRESH_COORDINATOR_COMMAND = `quorate shares refresh ${REHEARSAL_WALLET_NAME} --next ${WAIT}`;
 
 /** Builds a command that runs on a node. The nodes share one machine here, so each names its folder. */
-export function buildNodeCommand(command: string, { name }: RehearsalNode): string {
+export function buildMpcNodeShellCommand(command: string, { name }: RehearsalMpcNode): string {
   return `quorate ${command} ${REHEARSAL_WALLET_NAME} --node ${name} --home ${name}`;
 }
 
-export function buildBootCommand(node: RehearsalNode, programArguments: string): string {
-  return `${buildNodeCommand('node boot', node)} --exec -- ${PROGRAM} ${programArguments}`;
+export function buildMpcNodeBootCommand(node: RehearsalMpcNode, programArguments: string): string {
+  return `${buildMpcNodeShellCommand('node boot', node)} --exec -- ${PROGRAM} ${programArguments}`;
 }
 
-export function buildKeygenCommand(node: RehearsalNode): string {
-  const nodes = `--node ${node.name} --nodes ${REHEARSAL_NODES.map(({ name }) => name).join(',')} --threshold ${REHEARSAL_NODES.length}`;
+export function buildKeygenCommand(node: RehearsalMpcNode): string {
+  const nodes = `--node ${node.name} --nodes ${REHEARSAL_MPC_NODES.map(({ name }) => name).join(',')} --threshold ${REHEARSAL_MPC_NODES.length}`;
   return pipeToStore(`${PROGRAM} keygen ${nodes} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/keygen`, node);
 }
 
-export function buildRefreshCommand(node: RehearsalNode, mailbox: string): string {
-  return pipeToStore(buildBootCommand(node, `refresh --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`), node);
+export function buildKeyShareRefreshCommand(node: RehearsalMpcNode, mailbox: string): string {
+  return pipeToStore(
+    buildMpcNodeBootCommand(node, `refresh --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`),
+    node,
+  );
 }
 
-export function buildSignCommand(node: RehearsalNode, message: string, mailbox: string): string {
-  return buildBootCommand(node, `sign ${message} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`);
+export function buildSignCommand(node: RehearsalMpcNode, message: string, mailbox: string): string {
+  return buildMpcNodeBootCommand(node, `sign ${message} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`);
 }
 
-function pipeToStore(command: string, node: RehearsalNode): string {
-  return `${command} | ${buildNodeCommand('shares put', node)} --from-json ${WAIT}`;
+function pipeToStore(command: string, node: RehearsalMpcNode): string {
+  return `${command} | ${buildMpcNodeShellCommand('shares put', node)} --from-json ${WAIT}`;
 }
 
 /** Builds the assignment that selects a person's OpenPGP key, in place of their own machine. */
@@ -49,6 +52,6 @@ export function buildGnupgHomeEnvPrefix(directory: string, { gnupgHome }: Simula
   return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
 }
 
-export function buildParticipantSigningFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
+export function buildSignerNameAndSshKeyFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
   return `--as ${name} --key ${relative(directory, sshKeyFile)}`;
 }

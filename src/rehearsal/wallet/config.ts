@@ -4,9 +4,14 @@ import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-clus
 import { CA_FILE } from '../../local-cluster/cluster-files.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../render-ceremony-scripts.ts';
-import { BACKUP_THRESHOLD, WALLET_REHEARSAL_FOLDERS, type RehearsalNode, REHEARSAL_WALLET_NAME } from './constants.ts';
+import {
+  REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
+  WALLET_REHEARSAL_FOLDERS,
+  type RehearsalMpcNode,
+  REHEARSAL_WALLET_NAME,
+} from './constants.ts';
 
-export interface EnrolledNode extends RehearsalNode {
+export interface EnrolledRehearsalMpcNode extends RehearsalMpcNode {
   /** The address of its cluster. */
   readonly address: string;
   readonly signingKey: string;
@@ -15,14 +20,14 @@ export interface EnrolledNode extends RehearsalNode {
 /** Renders the quorate.yaml that a user would write, with paths relative to `directory`. */
 export function renderWalletConfig(
   directory: string,
-  nodes: readonly EnrolledNode[],
+  nodes: readonly EnrolledRehearsalMpcNode[],
   people: readonly SimulatedCustodian[],
 ): string {
   const describeCustodian = (name: string): object => {
     const { pgpFile, fingerprint, sshFingerprint } = getSimulatedCustodian(people, name);
     return { name, pgp: { file: relative(directory, pgpFile), fingerprint }, ssh: { fingerprint: sshFingerprint } };
   };
-  const describeNode = (node: EnrolledNode): object => ({
+  const describeNode = (node: EnrolledRehearsalMpcNode): object => ({
     'cluster': nameCluster(node),
     'region': node.region,
     'signing-key': node.signingKey,
@@ -30,7 +35,7 @@ export function renderWalletConfig(
     // Every command logs in again, and a kept rehearsal may be used for days.
     'role': { 'method': 'approle', 'secret-id-uses': 0, 'secret-id-ttl': '0s' },
     'backup': {
-      threshold: BACKUP_THRESHOLD,
+      threshold: REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
       copies: [`${WALLET_REHEARSAL_FOLDERS.backups}/${node.name}`],
       custodians: node.custodians.map(describeCustodian),
     },
@@ -48,11 +53,11 @@ export function renderWalletConfig(
 }
 
 /** The name shows in the output and in the record that the cluster is a temporary one. */
-function nameCluster({ region }: RehearsalNode): string {
+function nameCluster({ region }: RehearsalMpcNode): string {
   return `${REHEARSAL_CLUSTER}-${region}`;
 }
 
-function describeCluster({ region, address }: EnrolledNode): object {
+function describeCluster({ region, address }: EnrolledRehearsalMpcNode): object {
   return {
     ca: `${region}/${CA_FILE}`,
     auth: { method: 'token-file', file: `${region}/${OPERATOR_TOKEN_FILE}` },

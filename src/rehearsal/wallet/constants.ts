@@ -2,7 +2,7 @@
 
 export const REHEARSAL_WALLET_NAME = 'treasury';
 
-export interface RehearsalNode {
+export interface RehearsalMpcNode {
   /** Also the name of the node's folder. */
   readonly name: string;
   /** The folder of the node's cluster, and its region. */
@@ -11,10 +11,14 @@ export interface RehearsalNode {
 }
 
 /** The node that is lost and restored. */
-export const LOST_REHEARSAL_NODE: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
-const SOUTH: RehearsalNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
-export const REHEARSAL_NODES = [LOST_REHEARSAL_NODE, SOUTH] as const;
-export const BACKUP_THRESHOLD = 2;
+export const MPC_NODE_TO_DESTROY_AND_RESTORE: RehearsalMpcNode = {
+  name: 'north',
+  region: 'eu',
+  custodians: ['Anna', 'Bert', 'Cora'],
+};
+const SOUTH: RehearsalMpcNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
+export const REHEARSAL_MPC_NODES = [MPC_NODE_TO_DESTROY_AND_RESTORE, SOUTH] as const;
+export const REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD = 2;
 
 /** Sets up the clusters, relays the nodes' statements, and is the administrator of the restore. */
 export const REHEARSAL_OPERATOR_NAME = 'Olga';

@@ -1,41 +1,44 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { toSignatureFileStem } from '../../ceremony/record/participants.ts';
+import { toSignatureFileBaseName } from '../../ceremony/record/participants.ts';
 import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
 import { readTextFile, writeNewFile } from '../../core/files/files.ts';
 import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import {
-  BACKUP_THRESHOLD,
+  REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
-  REHEARSAL_NODES,
-  LOST_REHEARSAL_NODE,
+  REHEARSAL_MPC_NODES,
+  MPC_NODE_TO_DESTROY_AND_RESTORE,
   REHEARSAL_OPERATOR_NAME,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
 import {
-  buildNodeCommand,
+  buildMpcNodeShellCommand,
   buildSignCommand,
-  buildParticipantSigningFlags,
+  buildSignerNameAndSshKeyFlags,
   buildGnupgHomeEnvPrefix,
 } from './build-shell-commands.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import { createCancelledError } from '../scenario/shell.ts';
-import { enrollNode } from './wallet-steps.ts';
+import { rehearseMpcNodeEnrollment } from './wallet-steps.ts';
 
 /* The steps from the loss of a node to the verified record of its restore. */
 
 const POLL_INTERVAL_MS = 50;
 /** Not the pair that drilled: any two custodians will do. */
-const RESTORING_CUSTODIANS = LOST_REHEARSAL_NODE.custodians.slice(-BACKUP_THRESHOLD);
+const RESTORING_CUSTODIANS = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians.slice(-REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD);
 
-export async function destroyNode({ directory, transcript }: WalletScenarioContext): Promise<void> {
-  transcript.beginStep('loss', `Destroy the MPC node ${LOST_REHEARSAL_NODE.name} with all its keys, and try to sign`);
-  await transcript.run(LOST_REHEARSAL_NODE.name, `rm -r ${LOST_REHEARSAL_NODE.name}`);
+export async function simulateMpcNodeLoss({ directory, transcript }: WalletScenarioContext): Promise<void> {
+  transcript.beginStep(
+    'loss',
+    `Destroy the MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} with all its keys, and try to sign`,
+  );
+  await transcript.run(MPC_NODE_TO_DESTROY_AND_RESTORE.name, `rm -r ${MPC_NODE_TO_DESTROY_AND_RESTORE.name}`);
   const errors = await Promise.all(
-    REHEARSAL_NODES.map(async (node) => {
+    REHEARSAL_MPC_NODES.map(async (node) => {
       const outcome = await transcript.attempt(node.name, `${buildSignCommand(node, '00', 'loss')} --timeout 1`);
       // A long message continues on indented lines.
       const [, error] = /^error:? +(.*(?:\n +.*)*)/m.exec(outcome.stderr) ?? [];
@@ -49,16 +52,16 @@ export async function destroyNode({ directory, transcript }: WalletScenarioConte
   transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
 }
 
-export async function replaceSigningKey(scene: WalletScenarioContext): Promise<void> {
+export async function rehearseMpcNodeKeyReplacement(scene: WalletScenarioContext): Promise<void> {
   const { transcript } = scene;
   transcript.beginStep(
     'replace-key',
-    `Give the new MPC node ${LOST_REHEARSAL_NODE.name} a signing key, pin it, and update the KV stores`,
+    `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, pin it, and update the KV stores`,
   );
-  const key = await enrollNode(scene, LOST_REHEARSAL_NODE);
+  const key = await rehearseMpcNodeEnrollment(scene, MPC_NODE_TO_DESTROY_AND_RESTORE);
   await transcript.run(
     REHEARSAL_OPERATOR_NAME,
-    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${LOST_REHEARSAL_NODE.name} --key ${key} --yes`,
+    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} --key ${key} --yes`,
   );
   await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares refresh ${REHEARSAL_WALLET_NAME}`);
 }
@@ -69,7 +72,10 @@ export async function rehearseShareRestore(scene: WalletScenarioContext, backup:
   transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
   const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
   await Promise.all([
-    transcript.run(LOST_REHEARSAL_NODE.name, `${buildNodeCommand('shares restore', LOST_REHEARSAL_NODE)} ${options}`),
+    transcript.run(
+      MPC_NODE_TO_DESTROY_AND_RESTORE.name,
+      `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE)} ${options}`,
+    ),
     handOverPieces(scene),
   ]);
   const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
@@ -89,7 +95,7 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
     RESTORING_CUSTODIANS.map(async (name) => {
       const person = getSimulatedCustodian(people, name);
       const receipt = `${name}.receipt`;
-      const options = `${buildParticipantSigningFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
+      const options = `${buildSignerNameAndSshKeyFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
       await transcript.run(
         name,
         `${buildGnupgHomeEnvPrefix(directory, person)} quorate ceremony join ${invitation} ${options}`,
@@ -112,7 +118,7 @@ async function waitForInvitation({ directory, signal }: WalletScenarioContext): 
 }
 
 /** @returns whether the record verifies, with the signatures of all its participants. */
-export async function signAndVerifyRecord(
+export async function signAndVerifyRestoreCeremonyRecord(
   { directory, people, transcript }: WalletScenarioContext,
   record: string,
 ): Promise<boolean> {
@@ -120,8 +126,11 @@ export async function signAndVerifyRecord(
   const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
     signers.map(async (one) => {
-      await transcript.run(one.name, `quorate ceremony sign ${record} ${buildParticipantSigningFlags(directory, one)}`);
-      return `${toSignatureFileStem(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
+      await transcript.run(
+        one.name,
+        `quorate ceremony sign ${record} ${buildSignerNameAndSshKeyFlags(directory, one)}`,
+      );
+      return `${toSignatureFileBaseName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
     }),
   );
   await writeNewFile(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));

@@ -4,20 +4,30 @@ import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import type { ThrowawayCluster } from '../../local-cluster/cluster.ts';
 import { createSimulatedCustodians, type SimulatedCustodians } from '../../local-cluster/simulated-custodians.ts';
 import { writeRehearsalStateFile } from '../../local-cluster/stop-running-rehearsal.ts';
-import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
+import {
+  runScenario,
+  type ScenarioOptions,
+  type ScenarioResult,
+  type RehearsalScenarioContext,
+} from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import {
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
-  REHEARSAL_NODES,
+  REHEARSAL_MPC_NODES,
   REHEARSAL_OPERATOR_NAME,
 } from './constants.ts';
 import { suggestWalletCommands } from './suggested-commands.ts';
-import { destroyNode, replaceSigningKey, rehearseShareRestore, signAndVerifyRecord } from './recovery-steps.ts';
+import {
+  simulateMpcNodeLoss,
+  rehearseMpcNodeKeyReplacement,
+  rehearseShareRestore,
+  signAndVerifyRestoreCeremonyRecord,
+} from './recovery-steps.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import {
   backUpShares,
-  runShareBackupDrillStep,
+  rehearseShareBackupDecryptionTest,
   generateWalletKey,
   refreshShares,
   setUpWallet,
@@ -54,16 +64,18 @@ export function rehearseWallet(options: ScenarioOptions): Promise<WalletRehearsa
 
 async function perform(
   { server, run, keep }: ScenarioOptions,
-  { directory, transcript, log, signal, onDiscard }: ScenarioRun,
+  { directory, transcript, log, signal, onDiscard }: RehearsalScenarioContext,
 ): Promise<WalletRehearsal> {
-  const names = [REHEARSAL_OPERATOR_NAME, ...REHEARSAL_NODES.flatMap(({ custodians }) => custodians)];
+  const names = [REHEARSAL_OPERATOR_NAME, ...REHEARSAL_MPC_NODES.flatMap(({ custodians }) => custodians)];
   const creating = createSimulatedCustodians({
     folder: join(directory, WALLET_REHEARSAL_FOLDERS.people),
     names,
     run,
     signal,
   });
-  const starting = REHEARSAL_NODES.map(({ region }) => startUnsealedServer(join(directory, region), server, signal));
+  const starting = REHEARSAL_MPC_NODES.map(({ region }) =>
+    startUnsealedServer(join(directory, region), server, signal),
+  );
   onDiscard(async () => (await creating).leave());
   for (const cluster of starting) onDiscard(async () => (await cluster).discard());
   const [custodians, clusters] = await Promise.all([creating, Promise.all(starting)]);
@@ -94,11 +106,11 @@ async function runSteps(
   const first = await signMessage(scene, publicKey, 'sign', 'Start both MPC nodes, and sign a message');
   await refreshShares(scene);
   const backup = await backUpShares(scene);
-  await runShareBackupDrillStep(scene, backup);
-  await destroyNode(scene);
-  await replaceSigningKey(scene);
+  await rehearseShareBackupDecryptionTest(scene, backup);
+  await simulateMpcNodeLoss(scene);
+  await rehearseMpcNodeKeyReplacement(scene);
   const record = await rehearseShareRestore(scene, backup);
-  const recordVerified = await signAndVerifyRecord(scene, record);
+  const recordVerified = await signAndVerifyRestoreCeremonyRecord(scene, record);
   const second = await signMessage(scene, publicKey, 'sign-again', 'Sign again, with the restored share');
   return { publicKey, signatures: [first, second], backup, record, recordVerified };
 }
@@ -109,7 +121,7 @@ async function keepRunning(
   custodians: SimulatedCustodians,
 ): Promise<void> {
   const folders = [
-    ...REHEARSAL_NODES.map(({ name }) => name),
+    ...REHEARSAL_MPC_NODES.map(({ name }) => name),
     WALLET_REHEARSAL_FOLDERS.backups,
     WALLET_REHEARSAL_FOLDERS.mail,
   ];

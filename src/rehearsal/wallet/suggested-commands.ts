@@ -1,12 +1,12 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import type { SuggestedCommands } from '../scenario/scenario.ts';
-import { REHEARSAL_NODES, LOST_REHEARSAL_NODE, REHEARSAL_WALLET_NAME } from './constants.ts';
+import { REHEARSAL_MPC_NODES, MPC_NODE_TO_DESTROY_AND_RESTORE, REHEARSAL_WALLET_NAME } from './constants.ts';
 import {
-  buildNodeCommand,
-  buildRefreshCommand,
+  buildMpcNodeShellCommand,
+  buildKeyShareRefreshCommand,
   buildSignCommand,
-  REFRESH_RELAY_COMMAND,
+  KEY_SHARE_REFRESH_COORDINATOR_COMMAND,
   buildGnupgHomeEnvPrefix,
 } from './build-shell-commands.ts';
 
@@ -16,13 +16,13 @@ export function suggestWalletCommands(
   people: readonly SimulatedCustodian[],
   backup: string,
 ): SuggestedCommands[] {
-  const [first, second] = LOST_REHEARSAL_NODE.custodians;
+  const [first, second] = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians;
   const keyring = (name: string): string => buildGnupgHomeEnvPrefix(directory, getSimulatedCustodian(people, name));
   const piece = (name: string): string => `${backup}/pieces/${slugifyCustodianName(name)}.pgp`;
   // gpg reads one key ring, so the first custodian decrypts into a pipe.
   const trial =
     `${keyring(first)} gpg --quiet --decrypt ${piece(first)} | ${keyring(second)} ` +
-    `${buildNodeCommand('shares restore', LOST_REHEARSAL_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
+    `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
       title: "Show the wallet's key share versions, and which failures it can survive",
@@ -30,18 +30,18 @@ export function suggestWalletCommands(
     },
     {
       title: "Verify an MPC node's share and its backup",
-      commands: [buildNodeCommand('shares verify', LOST_REHEARSAL_NODE)],
+      commands: [buildMpcNodeShellCommand('shares verify', MPC_NODE_TO_DESTROY_AND_RESTORE)],
     },
     {
       title: 'Sign a message',
-      commands: runAtOnce(REHEARSAL_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
+      commands: runAtOnce(REHEARSAL_MPC_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
     },
     { title: 'Test a restore from the backup, without storing the share', commands: [trial] },
     {
       title: 'Refresh the MPC key shares, as you should after every restore',
       commands: runAtOnce([
-        ...REHEARSAL_NODES.map((node) => buildRefreshCommand(node, 'next-refresh')),
-        REFRESH_RELAY_COMMAND,
+        ...REHEARSAL_MPC_NODES.map((node) => buildKeyShareRefreshCommand(node, 'next-refresh')),
+        KEY_SHARE_REFRESH_COORDINATOR_COMMAND,
       ]),
     },
   ];

@@ -6,22 +6,22 @@ import { writeNewFile } from '../../core/files/files.ts';
 import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import { CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import {
-  BACKUP_THRESHOLD,
+  REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
   WALLET_REHEARSAL_FOLDERS,
-  REHEARSAL_NODES,
-  LOST_REHEARSAL_NODE,
+  REHEARSAL_MPC_NODES,
+  MPC_NODE_TO_DESTROY_AND_RESTORE,
   REHEARSAL_OPERATOR_NAME,
-  type RehearsalNode,
+  type RehearsalMpcNode,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
 import {
-  buildBootCommand,
+  buildMpcNodeBootCommand,
   buildKeygenCommand,
-  buildNodeCommand,
-  buildRefreshCommand,
+  buildMpcNodeShellCommand,
+  buildKeyShareRefreshCommand,
   buildSignCommand,
-  buildParticipantSigningFlags,
-  REFRESH_RELAY_COMMAND,
+  buildSignerNameAndSshKeyFlags,
+  KEY_SHARE_REFRESH_COORDINATOR_COMMAND,
   buildGnupgHomeEnvPrefix,
 } from './build-shell-commands.ts';
 import { renderWalletConfig } from './config.ts';
@@ -44,7 +44,10 @@ export interface WalletSignature {
 }
 
 /** @returns the node's new signing key. */
-export async function enrollNode({ transcript }: WalletScenarioContext, { name }: RehearsalNode): Promise<string> {
+export async function rehearseMpcNodeEnrollment(
+  { transcript }: WalletScenarioContext,
+  { name }: RehearsalMpcNode,
+): Promise<string> {
   const output = await transcript.run(name, `quorate shares enroll ${REHEARSAL_WALLET_NAME} --home ${name}`);
   const [, key] = /^signing-key: (\S+)$/m.exec(output) ?? [];
   if (key === undefined) throw new QuorateError('bug', `quorate shares enroll printed no signing key for ${name}`);
@@ -55,9 +58,13 @@ export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
   const { directory, addresses, people, transcript } = scene;
   transcript.beginStep('setup', "Create each MPC node's signing key, and a KV store for its share in its cluster");
   const nodes = await Promise.all(
-    REHEARSAL_NODES.map(async (node) => {
+    REHEARSAL_MPC_NODES.map(async (node) => {
       await mkdir(join(directory, WALLET_REHEARSAL_FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
-      return { ...node, address: addresses.get(node.region) ?? '', signingKey: await enrollNode(scene, node) };
+      return {
+        ...node,
+        address: addresses.get(node.region) ?? '',
+        signingKey: await rehearseMpcNodeEnrollment(scene, node),
+      };
     }),
   );
   await writeNewFile(join(directory, CLUSTER_CONFIG_FILE), renderWalletConfig(directory, nodes, people));
@@ -73,7 +80,10 @@ export async function generateWalletKey(scene: WalletScenarioContext): Promise<s
   transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands run in parallel)');
   await runEpoch(scene, buildKeygenCommand);
   const publicKey = (
-    await transcript.run(LOST_REHEARSAL_NODE.name, buildBootCommand(LOST_REHEARSAL_NODE, 'public-key'))
+    await transcript.run(
+      MPC_NODE_TO_DESTROY_AND_RESTORE.name,
+      buildMpcNodeBootCommand(MPC_NODE_TO_DESTROY_AND_RESTORE, 'public-key'),
+    )
   ).trim();
   transcript.note(`The public key: ${publicKey}`);
   return publicKey;
@@ -88,7 +98,7 @@ export async function signMessage(
   transcript.beginStep(step, title);
   const message = randomBytes(MESSAGE_BYTES).toString('hex');
   const outputs = await Promise.all(
-    REHEARSAL_NODES.map((node) => transcript.run(node.name, buildSignCommand(node, message, step))),
+    REHEARSAL_MPC_NODES.map((node) => transcript.run(node.name, buildSignCommand(node, message, step))),
   );
   const signatures = outputs.map((output) => output.trim());
   const invalid = signatures.find((signature) => !verifyEd25519Signature(publicKey, message, signature));
@@ -99,7 +109,7 @@ export async function signMessage(
 
 export async function refreshShares(scene: WalletScenarioContext): Promise<void> {
   scene.transcript.beginStep('refresh', 'Refresh the MPC key shares (three commands run in parallel)');
-  await runEpoch(scene, (node) => buildRefreshCommand(node, 'refresh'));
+  await runEpoch(scene, (node) => buildKeyShareRefreshCommand(node, 'refresh'));
   scene.transcript.note(
     `The wallet has new shares (version ${REFRESHED_EPOCH}) of the same key. The old shares are retired.`,
   );
@@ -109,31 +119,33 @@ export async function refreshShares(scene: WalletScenarioContext): Promise<void>
 export async function backUpShares({ directory, transcript }: WalletScenarioContext): Promise<string> {
   transcript.beginStep(
     'backup',
-    `Back up each MPC node's share, so that any ${BACKUP_THRESHOLD} of 3 custodians can restore it`,
+    `Back up each MPC node's share, so that any ${REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD} of 3 custodians can restore it`,
   );
-  await Promise.all(REHEARSAL_NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
+  await Promise.all(
+    REHEARSAL_MPC_NODES.map((node) => transcript.run(node.name, buildMpcNodeShellCommand('shares backup', node))),
+  );
   transcript.note('The backups were already written by "shares put --wait"; this step verified them.');
-  const parent = join(WALLET_REHEARSAL_FOLDERS.backups, LOST_REHEARSAL_NODE.name);
+  const parent = join(WALLET_REHEARSAL_FOLDERS.backups, MPC_NODE_TO_DESTROY_AND_RESTORE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
   if (name === undefined)
     throw new QuorateError('bug', `${parent} has no backup of key share epoch ${REFRESHED_EPOCH}`);
   return join(parent, name);
 }
 
-export async function runShareBackupDrillStep(
+export async function rehearseShareBackupDecryptionTest(
   { directory, people, transcript }: WalletScenarioContext,
   backup: string,
 ): Promise<void> {
   transcript.beginStep('drill', 'Drill: each custodian decrypts their part of the share backup passphrase');
-  const custodians = LOST_REHEARSAL_NODE.custodians
-    .slice(0, BACKUP_THRESHOLD)
+  const custodians = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians
+    .slice(0, REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD)
     .map((name) => getSimulatedCustodian(people, name));
   const drill = `quorate shares drill ${backup}`;
   await Promise.all(
     custodians.map((one) =>
       transcript.run(
         one.name,
-        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildParticipantSigningFlags(directory, one)}`,
+        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildSignerNameAndSshKeyFlags(directory, one)}`,
       ),
     ),
   );
@@ -142,10 +154,10 @@ export async function runShareBackupDrillStep(
 
 async function runEpoch(
   { transcript }: WalletScenarioContext,
-  buildCommand: (node: RehearsalNode) => string,
+  buildCommand: (node: RehearsalMpcNode) => string,
 ): Promise<void> {
   await Promise.all([
-    ...REHEARSAL_NODES.map((node) => transcript.run(node.name, buildCommand(node))),
-    transcript.run(REHEARSAL_OPERATOR_NAME, REFRESH_RELAY_COMMAND),
+    ...REHEARSAL_MPC_NODES.map((node) => transcript.run(node.name, buildCommand(node))),
+    transcript.run(REHEARSAL_OPERATOR_NAME, KEY_SHARE_REFRESH_COORDINATOR_COMMAND),
   ]);
 }

@@ -6,7 +6,7 @@ import { parseDurationOption, formatDuration } from '../../core/duration.ts';
 import { EXIT } from '../../core/errors.ts';
 import { formatCount, formatTableToWidth } from '../../core/text-layout.ts';
 import { sanitiseLogText } from '../../core/sanitise-log-text.ts';
-import { evaluateRotationDue, type SecretMetadata, type RotationState } from '../rotation-schedule.ts';
+import { evaluateRotationDue, type SecretMetadata, type SecretRotationStatus } from '../rotation-schedule.ts';
 import { type SecretMetadataScan, scanSecretMetadata } from '../scan-metadata.ts';
 
 /** `quorate secrets due`: which secrets of KV stores are old, by their metadata alone; 5 where there is one. */
@@ -77,11 +77,11 @@ export const command = defineCommand({
 
 interface EvaluatedSecret {
   readonly secret: SecretMetadata;
-  readonly state: RotationState;
+  readonly state: SecretRotationStatus;
   readonly due: number | undefined;
 }
 
-const ACTION_REQUIRED_STATES: ReadonlySet<RotationState> = new Set(['due', 'soon', 'unclear']);
+const ACTION_REQUIRED_STATES: ReadonlySet<SecretRotationStatus> = new Set(['due', 'soon', 'unclear']);
 /** So many paths are named on a screen; the result in JSON has them all. */
 const MAX_LISTED_PATHS = 20;
 

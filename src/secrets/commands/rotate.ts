@@ -6,7 +6,7 @@ import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ChildJobExit } from '../../core/programs/child-job.ts';
 import { Secret } from '../../core/secret.ts';
-import type { JobAuthenticator } from '../../credentials/login.ts';
+import type { JobVaultLogin } from '../../credentials/login.ts';
 import { createKvSecretProvider } from '../../credentials/providers/kv.ts';
 import { parseSecretSelector } from '../../credentials/secret-selector.ts';
 import { findKvMount } from '../../vault/kv/mounts.ts';
@@ -90,7 +90,7 @@ interface RotatedSecret {
 
 /** Reads the secret, and checks that it can be written, before the hook creates a value. */
 async function openSecret(
-  { session, current }: JobAuthenticator,
+  { session, current }: JobVaultLogin,
   path: string,
   signal: AbortSignal,
 ): Promise<RotatedSecret> {

@@ -5,13 +5,13 @@ import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } f
 import type { PolicyEvaluator, EffectivePermission } from './policy-evaluator.ts';
 import {
   tokenRoleAllowsPolicy,
-  listEntityCredentialsWithoutRolePolicies,
+  listEntityTokensWithoutRolePolicies,
   hasTokenRolePolicyLists,
-  listTokenRoleCredentials,
+  listTokensIssuedByTokenRole,
 } from './role-credentials.ts';
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
-import { DenyRemovalSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
-import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from './access-steps.ts';
+import { RemovableDenyRuleSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
+import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from './access-steps.ts';
 import {
   type SimulatedVaultToken,
   getPolicyName,
@@ -27,7 +27,7 @@ export interface ShareAccessPath {
   readonly node: WalletNodeRef;
   readonly power: ShareOperation;
   /** The last step reaches the share. One step alone is direct. */
-  readonly steps: readonly AccessStep[];
+  readonly steps: readonly PrivilegeEscalationStep[];
 }
 
 const ALL_OPERATIONS: readonly ShareOperation[] = ['read', 'overwrite', 'destroy'];
@@ -44,26 +44,26 @@ export class AccessPathSearch {
   readonly #nodes: readonly (WalletNodeRef & { readonly namespace: string; readonly mount: string })[];
   readonly #ways = new Map<string, ShareAccessPath>();
   readonly #seen = new Set<string>();
-  readonly #queue: TokenWithAccessSteps[] = [];
-  readonly #visited: TokenWithAccessSteps[] = [];
-  readonly #removals: DenyRemovalSearch;
+  readonly #queue: TokenWithEscalationSteps[] = [];
+  readonly #visited: TokenWithEscalationSteps[] = [];
+  readonly #removals: RemovableDenyRuleSearch;
   /** What takes two credentials: asked of each that there is, and of each that comes. */
-  readonly #pending = new Map<string, (other: TokenWithAccessSteps) => void>();
+  readonly #pending = new Map<string, (other: TokenWithEscalationSteps) => void>();
   /** Namespaces in which any policy can be had, and those in which everything can. */
   readonly #policies = new Set<string>();
   readonly #attachable: {
     readonly namespace: string;
     readonly accepts: (name: string) => boolean;
-    readonly trail: readonly AccessStep[];
+    readonly trail: readonly PrivilegeEscalationStep[];
   }[] = [];
   readonly #admin = new Set<string>();
   /** Policies that can be written and that nobody holds. */
-  readonly #written = new Map<NamespacedPolicyName, readonly AccessStep[]>();
+  readonly #written = new Map<NamespacedPolicyName, readonly PrivilegeEscalationStep[]>();
 
   constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
     this.#world = world;
     this.#evaluator = evaluator;
-    this.#removals = new DenyRemovalSearch(world, evaluator);
+    this.#removals = new RemovableDenyRuleSearch(world, evaluator);
     this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
       nodes
         .filter(({ cluster }) => cluster === world.export.cluster)
@@ -96,7 +96,7 @@ export class AccessPathSearch {
     return this.#ways.size === this.#nodes.length * ALL_OPERATIONS.length;
   }
 
-  #push(credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
+  #push(credential: SimulatedVaultToken, trail: readonly PrivilegeEscalationStep[]): void {
     if (!this.#evaluator.leads(credential)) return;
     const key = this.#evaluator.searchKey(credential);
     if (this.#seen.has(key)) return;
@@ -104,7 +104,7 @@ export class AccessPathSearch {
     this.#queue.push({ credential, trail });
   }
 
-  #visit(open: TokenWithAccessSteps): void {
+  #visit(open: TokenWithEscalationSteps): void {
     const { credential, trail } = open;
     this.#visited.push(open);
     for (const meet of this.#pending.values()) meet(open);
@@ -119,9 +119,13 @@ export class AccessPathSearch {
     }
   }
 
-  #apply(finding: EffectivePermission, credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
+  #apply(
+    finding: EffectivePermission,
+    credential: SimulatedVaultToken,
+    trail: readonly PrivilegeEscalationStep[],
+  ): void {
     const { effect, path, rule } = finding;
-    const step = (text: string): readonly AccessStep[] => [...trail, { text, rule }];
+    const step = (text: string): readonly PrivilegeEscalationStep[] => [...trail, { text, rule }];
     switch (effect.kind) {
       case 'node':
         this.#reach(effect.node, effect.power, step(`${OPERATION_VERBS[effect.power]} ${path}`));
@@ -142,7 +146,7 @@ export class AccessPathSearch {
         );
         break;
       case 'edits':
-        // `DenyRemovalSearch` has taken note of the credential.
+        // `RemovableDenyRuleSearch` has taken note of the credential.
         break;
       case 'login':
         this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
@@ -171,7 +175,7 @@ export class AccessPathSearch {
         this.#makeChildren(effect, finding, credential, step(`creates a token with ${path}`));
         break;
       case 'role-token':
-        for (const one of listTokenRoleCredentials(this.#world, effect.role, credential)) {
+        for (const one of listTokensIssuedByTokenRole(this.#world, effect.role, credential)) {
           this.#push(one, step(`creates a token with ${path}`));
         }
         if (finding.sudo && !hasTokenRolePolicyLists(effect.role)) {
@@ -195,7 +199,7 @@ export class AccessPathSearch {
     }
   }
 
-  #reach({ wallet, node }: WalletNodeRef, power: ShareOperation, steps: readonly AccessStep[]): void {
+  #reach({ wallet, node }: WalletNodeRef, power: ShareOperation, steps: readonly PrivilegeEscalationStep[]): void {
     const key = `${wallet} ${node} ${power}`;
     const known = this.#ways.get(key);
     if (known === undefined || steps.length < known.steps.length) {
@@ -203,20 +207,20 @@ export class AccessPathSearch {
     }
   }
 
-  #reachAll(namespace: string, powers: readonly ShareOperation[], steps: readonly AccessStep[]): void {
+  #reachAll(namespace: string, powers: readonly ShareOperation[], steps: readonly PrivilegeEscalationStep[]): void {
     for (const node of this.#nodes) {
       if (!node.namespace.startsWith(namespace)) continue;
       for (const power of powers) this.#reach(node, power, steps);
     }
   }
 
-  #becomeAdmin(namespace: string, trail: readonly AccessStep[]): void {
+  #becomeAdmin(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     if (this.#admin.has(namespace)) return;
     this.#admin.add(namespace);
     this.#reachAll(namespace, ALL_OPERATIONS, trail);
   }
 
-  #takePolicies(namespace: string, trail: readonly AccessStep[]): void {
+  #takePolicies(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     if (this.#policies.has(namespace)) return;
     this.#policies.add(namespace);
     for (const key of this.#evaluator.mattering(namespace)) {
@@ -228,7 +232,7 @@ export class AccessPathSearch {
   }
 
   /** Policies by these names can be had, whether they are there yet or not. */
-  #attach(namespace: string, accepts: (name: string) => boolean, trail: readonly AccessStep[]): void {
+  #attach(namespace: string, accepts: (name: string) => boolean, trail: readonly PrivilegeEscalationStep[]): void {
     this.#attachable.push({ namespace, accepts, trail });
     for (const [key, steps] of this.#written) {
       if (getPolicyNamespace(key) === namespace && accepts(getPolicyName(key)))
@@ -237,7 +241,7 @@ export class AccessPathSearch {
   }
 
   /** A text of its own choice in a policy that somebody holds, or that it can take. */
-  #write(key: NamespacedPolicyName, trail: readonly AccessStep[]): void {
+  #write(key: NamespacedPolicyName, trail: readonly PrivilegeEscalationStep[]): void {
     const namespace = getPolicyNamespace(key);
     const taken = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
     if (this.#world.held.has(key)) this.#becomeAdmin(namespace, trail);
@@ -246,14 +250,14 @@ export class AccessPathSearch {
   }
 
   /** Asks each credential that there is, and each that comes; once for all that is called the same. */
-  #meet(name: string, meet: (other: TokenWithAccessSteps) => void): void {
+  #meet(name: string, meet: (other: TokenWithEscalationSteps) => void): void {
     if (this.#pending.has(name)) return;
     this.#pending.set(name, meet);
     for (const open of [...this.#visited]) meet(open);
   }
 
   /** With `maker`, and any other credential: any policy of the namespace, where both together get it. */
-  #together(what: string, namespace: string, maker: TokenWithAccessSteps, by: typeof escalateViaTokenRole): void {
+  #together(what: string, namespace: string, maker: TokenWithEscalationSteps, by: typeof escalateViaTokenRole): void {
     const meet = by(this.#world, this.#evaluator, namespace, maker);
     this.#meet(`${what} ${namespace} ${this.#evaluator.keyOf(maker.credential)}`, (user) => {
       const steps = this.#policies.has(namespace) ? undefined : meet(user);
@@ -261,25 +265,25 @@ export class AccessPathSearch {
     });
   }
 
-  #logIn(role: NamespacedRole, trail: readonly AccessStep[]): void {
+  #logIn(role: NamespacedRole, trail: readonly PrivilegeEscalationStep[]): void {
     for (const one of this.#evaluator.login(role)) this.#push(one, trail);
   }
 
-  #enterMount(accessor: string, trail: readonly AccessStep[]): void {
+  #enterMount(accessor: string, trail: readonly PrivilegeEscalationStep[]): void {
     for (const role of this.#world.rolesAt(accessor)) this.#logIn(role, trail);
     for (const entity of this.#world.entitiesAt(accessor)) {
-      for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
+      for (const one of listEntityTokensWithoutRolePolicies(entity)) this.#push(one, trail);
     }
   }
 
   #takeIdentity(
     effect: SensitiveEndpointEffect & { readonly kind: 'entities' | 'groups' },
-    trail: readonly AccessStep[],
+    trail: readonly PrivilegeEscalationStep[],
   ): void {
     if (effect.kind === 'entities') {
       for (const entity of this.#world.entities()) {
         if (entity.namespace !== effect.namespace) continue;
-        for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
+        for (const one of listEntityTokensWithoutRolePolicies(entity)) this.#push(one, trail);
       }
       return;
     }
@@ -294,7 +298,7 @@ export class AccessPathSearch {
     { namespace, orphan }: { readonly namespace: string; readonly orphan: boolean },
     { sudo }: EffectivePermission,
     credential: SimulatedVaultToken,
-    trail: readonly AccessStep[],
+    trail: readonly PrivilegeEscalationStep[],
   ): void {
     if (sudo) this.#takePolicies(namespace, trail);
     if (namespace !== credential.namespace) return;
@@ -305,7 +309,7 @@ export class AccessPathSearch {
   }
 
   /** A mount can go away, and come to where a rule of somebody reads it. */
-  #remount(namespace: string, trail: readonly AccessStep[]): void {
+  #remount(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     this.#reachAll(namespace, ['destroy'], trail);
     this.#meet(`remount ${namespace}`, (reader) => {
       const rules = this.#evaluator.rulesOf(reader.credential);
@@ -313,7 +317,7 @@ export class AccessPathSearch {
         if (!node.namespace.startsWith(namespace)) continue;
         for (const { power, rule } of rulesAnywhere(rules, ['data', node.wallet, 'envelopes'])) {
           const last = { text: `${OPERATION_VERBS[power]} ${rule.namespace}${rule.path}`, rule };
-          this.#reach(node, power, [...joinAccessSteps(trail, reader.trail), last]);
+          this.#reach(node, power, [...joinEscalationSteps(trail, reader.trail), last]);
         }
       }
     });
@@ -330,8 +334,8 @@ function escalateViaTokenRole(
   _world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: TokenWithAccessSteps,
-): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
+  maker: TokenWithEscalationSteps,
+): (user: TokenWithEscalationSteps) => readonly PrivilegeEscalationStep[] | undefined {
   const [roles, create] = [`${namespace}auth/token/roles/`, `${namespace}auth/token/create/`];
   const own = evaluator.names(maker.credential, parseApiPathPattern(`${roles}{}`));
   return (user) => {
@@ -341,7 +345,7 @@ function escalateViaTokenRole(
       if (used === undefined || made === undefined) continue;
       const text = `writes ${formatPlaceholderPath(roles + name)}`;
       const last = { text: `creates tokens with ${formatPlaceholderPath(create + name)}`, rule: used };
-      return [...joinAccessSteps([...maker.trail, { text, rule: made }], user.trail), last];
+      return [...joinEscalationSteps([...maker.trail, { text, rule: made }], user.trail), last];
     }
     return undefined;
   };
@@ -352,8 +356,8 @@ function escalateViaNewAuthMethod(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: TokenWithAccessSteps,
-): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
+  maker: TokenWithEscalationSteps,
+): (user: TokenWithEscalationSteps) => readonly PrivilegeEscalationStep[] | undefined {
   const mounts = `${namespace}sys/auth/`;
   // An auth method that can be disabled can be replaced by one of another type.
   const there = (world.namespace(namespace)?.auth ?? []).filter(
@@ -372,7 +376,7 @@ function escalateViaNewAuthMethod(
       const used = made && writesLogin(evaluator, user.credential, `${namespace}auth/${mount}`);
       if (made === undefined || used === undefined) continue;
       const text = `enables an auth method with ${formatPlaceholderPath(mounts + mount)}`;
-      return [...joinAccessSteps([...maker.trail, { text, rule: made }], user.trail), used];
+      return [...joinEscalationSteps([...maker.trail, { text, rule: made }], user.trail), used];
     }
     return undefined;
   };
@@ -382,7 +386,7 @@ function writesLogin(
   evaluator: PolicyEvaluator,
   credential: SimulatedVaultToken,
   mount: string,
-): AccessStep | undefined {
+): PrivilegeEscalationStep | undefined {
   for (const kind of ['role/{}', 'users/{...}', 'certs/{}', 'groups/{...}', 'cel/role/{}']) {
     const path = parseApiPathPattern(`${mount}/${kind}`);
     for (const name of evaluator.names(credential, path)) {

@@ -2,7 +2,7 @@ import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import type { SimulatedVaultToken } from './cluster-model.ts';
 
 /** One step of the chain that leads to a share. */
-export interface AccessStep {
+export interface PrivilegeEscalationStep {
   /** `writes sys/policies/acl/node-1`. */
   readonly text: string;
   /** The rule that allows the step; none for a root token. */
@@ -10,13 +10,16 @@ export interface AccessStep {
 }
 
 /** A credential, and the steps that obtain it. */
-export interface TokenWithAccessSteps {
+export interface TokenWithEscalationSteps {
   readonly credential: SimulatedVaultToken;
-  readonly trail: readonly AccessStep[];
+  readonly trail: readonly PrivilegeEscalationStep[];
 }
 
 /** Appends the second chain to the first, without repeating their common start. */
-export function joinAccessSteps(one: readonly AccessStep[], other: readonly AccessStep[]): readonly AccessStep[] {
+export function joinEscalationSteps(
+  one: readonly PrivilegeEscalationStep[],
+  other: readonly PrivilegeEscalationStep[],
+): readonly PrivilegeEscalationStep[] {
   const same = other.findIndex((step, index) => step !== one[index]);
   return same < 0 ? one : [...one, ...other.slice(same)];
 }

@@ -1,16 +1,16 @@
 import { QuorateError } from '../../core/errors.ts';
 import { checkCustodianSeparation } from '../custodians/check-custodian-separation.ts';
 import { findUnverifiedRosters } from '../custodians/unverified-rosters.ts';
-import type { SeparationExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../export-schema.ts';
 import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
 import { PolicyEvaluator, type CapabilityProbe } from './policy-evaluator.ts';
-import { findCrossClusterCaTrust, findExportGaps } from './incomplete-export-checks.ts';
+import { findCrossClusterCaTrust, findPolicyExportGaps } from './incomplete-export-checks.ts';
 import type {
-  SeparationBreach,
+  ShareSeparationBreach,
   SuggestedFix,
-  SeparationCoverageGap,
-  SeparationNote,
-  SeparationProof,
+  ShareSeparationCoverageGap,
+  ShareSeparationReportNote,
+  ShareSeparationProof,
   AccessMatrixRow,
 } from './findings.ts';
 import { findThresholdBreaches, buildAccessMatrixRow } from './share-threshold-breaches.ts';
@@ -19,10 +19,10 @@ import { listPrincipals, listSudoPaths } from './principals.ts';
 import { AccessPathSearch, type ShareAccessPath } from './access-path-search.ts';
 import { indexWhoCanEditPolicies } from './deny-policy-removal/who-can-edit-policies.ts';
 import { listSensitiveEndpoints } from './sensitive-endpoints.ts';
-import { buildEntityProfile, buildPersonProfile } from './identity-matching.ts';
+import { buildEntityIdentityProfile, buildPersonIdentityProfile } from './identity-matching.ts';
 import { ClusterAccessModel } from './cluster-model.ts';
 
-export interface SeparationProofOptions {
+export interface ShareSeparationProofOptions {
   /** Told every question that was put to a set of policies, for the second engine. */
   readonly onProbe?: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   /** Proves it as if this had been done. */
@@ -34,11 +34,11 @@ export interface SeparationProofOptions {
  * read, or not be understood, is a doubt, with which nothing is proved.
  * @throws QuorateError `usage` for two exports of one cluster, and when no wallet is described.
  */
-export function proveSeparation(
+export function proveShareSeparation(
   topology: WalletTopology,
-  exports: readonly SeparationExport[],
-  options: SeparationProofOptions = {},
-): SeparationProof {
+  exports: readonly ClusterPolicyExport[],
+  options: ShareSeparationProofOptions = {},
+): ShareSeparationProof {
   if (topology.wallets.length === 0) {
     throw new QuorateError('usage', 'quorate.yaml has no wallet to check', {
       hint: 'Define the wallets and their nodes in quorate.yaml.',
@@ -46,8 +46,8 @@ export function proveSeparation(
   }
   const { after } = options;
   const worlds = buildClusterModels(exports, after);
-  const doubts: SeparationCoverageGap[] = [...findExportGaps(topology, worlds)];
-  const notes: SeparationNote[] = [];
+  const doubts: ShareSeparationCoverageGap[] = [...findPolicyExportGaps(topology, worlds)];
+  const notes: ShareSeparationReportNote[] = [];
   const all: PrincipalAccess[] = [];
   for (const [cluster, world] of worlds) {
     const { onProbe } = options;
@@ -85,9 +85,9 @@ export function proveSeparation(
   }
   doubts.push(...findCrossClusterCaTrust(all, worlds));
   const known = [...worlds.values()].flatMap((world) =>
-    world.entities().map((entity) => buildEntityProfile(world, entity)),
+    world.entities().map((entity) => buildEntityIdentityProfile(world, entity)),
   );
-  const people = new PrincipalOwnerIndex(all, [...known, ...(topology.people ?? []).map(buildPersonProfile)]);
+  const people = new PrincipalOwnerIndex(all, [...known, ...(topology.people ?? []).map(buildPersonIdentityProfile)]);
   const judged = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
   if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
   const found = judged.flatMap(({ breaches: some }) => some);
@@ -128,7 +128,7 @@ function noteAssumedDistinctPeople(
   { name, threshold }: WalletShareLayout,
   people: PrincipalOwnerIndex,
   accused: ReadonlySet<PrincipalAccess>,
-): readonly SeparationNote[] {
+): readonly ShareSeparationReportNote[] {
   const readers = people.each().flatMap(({ name: who, parts }) => {
     const own = parts.filter(({ principal: { whom } }) => whom.names !== undefined && whom.kinds.includes('person'));
     const ways = own.flatMap((part) => part.ways).filter(({ node, power }) => node.wallet === name && power === 'read');
@@ -144,7 +144,7 @@ function noteAssumedDistinctPeople(
 
 const MAX_LISTED_READERS = 20;
 
-const TOO_MANY_COMBINATIONS: SeparationCoverageGap = {
+const TOO_MANY_COMBINATIONS: ShareSeparationCoverageGap = {
   code: 'logins-uncertain',
   cluster: '',
   what: 'cannot check all combinations of identities: too many roles and users could belong to the same person',
@@ -152,7 +152,7 @@ const TOO_MANY_COMBINATIONS: SeparationCoverageGap = {
 };
 
 function buildClusterModels(
-  exports: readonly SeparationExport[],
+  exports: readonly ClusterPolicyExport[],
   after?: SuggestedFix,
 ): ReadonlyMap<string, ClusterAccessModel> {
   const worlds = new Map<string, ClusterAccessModel>();
@@ -170,9 +170,9 @@ function buildClusterModels(
 function notePrivilegedPrincipals(
   world: ClusterAccessModel,
   all: readonly PrincipalAccess[],
-): readonly SeparationNote[] {
+): readonly ShareSeparationReportNote[] {
   const { cluster } = world.export;
-  return all.flatMap(({ principal }): readonly SeparationNote[] => {
+  return all.flatMap(({ principal }): readonly ShareSeparationReportNote[] => {
     if (principal.kind === 'root') return [{ code: 'root-token', cluster, what: principal.name }];
     const paths = listSudoPaths(world, principal);
     if (paths.length === 0) return [];
@@ -184,11 +184,11 @@ function notePrivilegedPrincipals(
 function findSharedClusterBreaches(
   { wallets }: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-  notes: SeparationNote[],
-): readonly SeparationBreach[] {
+  notes: ShareSeparationReportNote[],
+): readonly ShareSeparationBreach[] {
   return wallets.flatMap(({ name: wallet, nodes, acceptSharedRoot }) => {
     const groups = Map.groupBy(nodes, ({ cluster }) => worlds.get(cluster)?.export.clusterId ?? cluster);
-    return [...groups.values()].flatMap((shared): readonly SeparationBreach[] => {
+    return [...groups.values()].flatMap((shared): readonly ShareSeparationBreach[] => {
       const [first] = shared;
       if (first === undefined || shared.length < 2) return [];
       const names = shared.map(({ name }) => name).join(' and ');

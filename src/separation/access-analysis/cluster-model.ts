@@ -5,7 +5,7 @@ import type {
   ExportedMount,
   ExportedNamespace,
   ExportedRole,
-  SeparationExport,
+  ClusterPolicyExport,
 } from '../export-schema.ts';
 import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import { parseAclPolicy } from '../policy/parse.ts';
@@ -52,7 +52,7 @@ export interface ResolvedEntity {
 
 /** One cluster as its export tells it, looked up from every side. */
 export class ClusterAccessModel {
-  readonly export: SeparationExport;
+  readonly export: ClusterPolicyExport;
   readonly policies = new Map<NamespacedPolicyName, ParsedPolicy>();
   /** Policies whose text could not be understood. */
   readonly strange: { readonly key: NamespacedPolicyName; readonly why: string }[] = [];
@@ -77,7 +77,7 @@ export class ClusterAccessModel {
   readonly changed = new Set<NamespacedPolicyName>();
 
   /** @param without a rule that is left out, by `buildPolicyRuleId`. */
-  constructor(exported: SeparationExport, without?: string) {
+  constructor(exported: ClusterPolicyExport, without?: string) {
     this.export = exported;
     const { namespaces } = exported;
     for (const one of namespaces) {

@@ -32,7 +32,7 @@ type NoteCode =
   | 'server-not-asked';
 
 /** A link of the chain to a share, for people and programs. */
-export interface ReportedAccessStep {
+export interface ReportedEscalationStep {
   readonly text: string;
   readonly policy?: string;
   readonly rule?: string;
@@ -44,7 +44,7 @@ export interface ReportedAccessPath {
   readonly principal: string;
   readonly node: string;
   readonly power: ShareOperation;
-  readonly steps: readonly ReportedAccessStep[];
+  readonly steps: readonly ReportedEscalationStep[];
 }
 
 /** A change that may end a breach: without one rule, or without one login as it is. */
@@ -57,7 +57,7 @@ export interface SuggestedFix {
   readonly principal?: string;
 }
 
-export interface SeparationBreach {
+export interface ShareSeparationBreach {
   readonly code: BreachCode;
   readonly wallet?: string;
   readonly who: string;
@@ -71,14 +71,14 @@ export interface SeparationBreach {
   readonly changes?: readonly SuggestedFix[];
 }
 
-export interface SeparationCoverageGap {
+export interface ShareSeparationCoverageGap {
   readonly code: UnverifiedCode;
   readonly cluster: string;
   readonly what: string;
   readonly mend: string;
 }
 
-export interface SeparationNote {
+export interface ShareSeparationReportNote {
   readonly code: NoteCode;
   readonly cluster?: string;
   readonly what: string;
@@ -113,10 +113,10 @@ export interface SmallestColludingSet {
   }[];
 }
 
-export interface SeparationProof {
-  readonly breaches: readonly SeparationBreach[];
-  readonly doubts: readonly SeparationCoverageGap[];
-  readonly notes: readonly SeparationNote[];
+export interface ShareSeparationProof {
+  readonly breaches: readonly ShareSeparationBreach[];
+  readonly doubts: readonly ShareSeparationCoverageGap[];
+  readonly notes: readonly ShareSeparationReportNote[];
   readonly rows: readonly AccessMatrixRow[];
   readonly custodians: readonly ReportedQuorum[];
   readonly smallestSets: readonly SmallestColludingSet[];
@@ -129,8 +129,8 @@ const MAX_LISTED_NAMES = 10;
 
 /** Breaches of one kind with one cure: one of them is told whole, of the others who they are of. */
 export function groupSimilarBreaches(
-  breaches: readonly SeparationBreach[],
-): readonly { readonly breach: SeparationBreach; readonly others?: string }[] {
+  breaches: readonly ShareSeparationBreach[],
+): readonly { readonly breach: ShareSeparationBreach; readonly others?: string }[] {
   const groups = Map.groupBy(breaches, ({ code, wallet, mend }) => JSON.stringify([code, wallet, mend]));
   return [...groups.values()].flatMap(([breach, ...more]) => {
     if (breach === undefined) return [];

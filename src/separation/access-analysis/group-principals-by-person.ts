@@ -5,7 +5,7 @@ import {
   groupCompatibleIdentities,
   type IdentityKind,
   type IdentityWithLoginConstraints,
-  SamePersonNameSets,
+  NamesGroupedByPerson,
   type IdentityProfile,
 } from './identity-matching.ts';
 
@@ -134,8 +134,8 @@ function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): 
 }
 
 /** `alice` is `alice@example.com`, wherever both are. */
-export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): SamePersonNameSets {
-  const names = new SamePersonNameSets();
+export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): NamesGroupedByPerson {
+  const names = new NamesGroupedByPerson();
   for (const { names: own, oneOf } of all) {
     names.join(own ?? []);
     for (const name of oneOf ?? []) if (!name.includes('*')) names.join([name]);
@@ -148,13 +148,13 @@ export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): SamePer
   return names;
 }
 
-function ownerOf({ names: own }: IdentityProfile, names: SamePersonNameSets): string | undefined {
+function ownerOf({ names: own }: IdentityProfile, names: NamesGroupedByPerson): string | undefined {
   const [first] = own ?? [];
   return first === undefined ? undefined : names.of(first);
 }
 
 /** Who they are of those that have a name, and somebody else where they may be called otherwise too. */
-function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: SamePersonNameSets): readonly string[] {
+function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: NamesGroupedByPerson): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');

@@ -64,7 +64,11 @@ function commonName(type: string, issuer: string, name: string): string | undefi
  * @param isNode it is the login of a node, as `quorate.yaml` describes it: nobody else's, unless the export says that it
  * is open, or whose tokens it takes.
  */
-export function buildRoleProfile(world: ClusterAccessModel, role: NamespacedRole, isNode: boolean): IdentityProfile {
+export function buildRoleIdentityProfile(
+  world: ClusterAccessModel,
+  role: NamespacedRole,
+  isNode: boolean,
+): IdentityProfile {
   const { type, kind, name, accessor, bound } = role;
   const fixed = [localName(world, accessor, role.roleId ?? name)];
   const trusts = trustsOf(world, accessor);
@@ -135,7 +139,7 @@ function claimOf(key: string, values: readonly string[]): readonly (readonly [st
 }
 
 /** Who an entity is, by its own name and those of its logins. */
-export function buildEntityProfile(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
+export function buildEntityIdentityProfile(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
   const kinds = new Set<IdentityKind>(hasGeneratedName(entity) ? [] : ['person']);
   const names = entity.aliases.flatMap(({ name, mountAccessor }) => {
     const type = world.mountType(mountAccessor);
@@ -159,17 +163,17 @@ function hasGeneratedName({ name }: ExportedEntity): boolean {
 }
 
 /** Somebody who has all these names. */
-export function buildPersonProfile(names: readonly string[]): IdentityProfile {
+export function buildPersonIdentityProfile(names: readonly string[]): IdentityProfile {
   return { names: names.map(personName), kinds: ['person'], marks: {} };
 }
 
 /** Whoever has the token. */
-export function buildTokenProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+export function buildTokenIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { names: [`token ${world.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
 }
 
 /** Whom a directory or an issuer puts into a group: that is not in the export. */
-export function buildGroupProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+export function buildGroupIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { kinds: HUMAN_AUTH_TYPES.has(world.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
 }
 
@@ -282,7 +286,7 @@ function append<T>(map: Map<string, Set<T>>, key: string, value: T): void {
 }
 
 /** Names, and which of them are known to be of one somebody. */
-export class SamePersonNameSets {
+export class NamesGroupedByPerson {
   readonly #parents = new Map<string, string>();
 
   /** Says that all these are one's. */

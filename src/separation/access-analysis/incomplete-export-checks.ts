@@ -1,20 +1,20 @@
-import { isLegacyExport, type SeparationExport } from '../export-schema.ts';
+import { isLegacyPolicyExport, type ClusterPolicyExport } from '../export-schema.ts';
 import { formatDuration } from '../../core/duration.ts';
 import type { WalletTopology, NodeShareLocation } from '../wallet-topology.ts';
 import { certRoleTrustsCa } from './sensitive-endpoints.ts';
-import type { SeparationCoverageGap, SeparationNote } from './findings.ts';
+import type { ShareSeparationCoverageGap, ShareSeparationReportNote } from './findings.ts';
 import type { PrincipalAccess } from './group-principals-by-person.ts';
-import { isNodeRole } from './principals.ts';
+import { isMpcNodeAuthRole } from './principals.ts';
 import { getPolicyName, type ClusterAccessModel } from './cluster-model.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
 /** Everything that the exports do not say and would have to. */
-export function findExportGaps(
+export function findPolicyExportGaps(
   topology: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly SeparationCoverageGap[] {
+): readonly ShareSeparationCoverageGap[] {
   const nodes = topology.wallets.flatMap((wallet) => wallet.nodes);
-  const doubts: SeparationCoverageGap[] = [];
+  const doubts: ShareSeparationCoverageGap[] = [];
   for (const cluster of new Set(nodes.map((node) => node.cluster))) {
     const world = worlds.get(cluster);
     if (world === undefined) {
@@ -34,7 +34,7 @@ export function findExportGaps(
 function findClusterMismatch(
   { export: { cluster, clusterId } }: ClusterAccessModel,
   pinned = clusterId,
-): readonly SeparationCoverageGap[] {
+): readonly ShareSeparationCoverageGap[] {
   if (pinned === clusterId) return [];
   const what = `the policy export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
@@ -48,12 +48,12 @@ const DAY_SECONDS = 86_400;
  * Exports that say how it was long ago, or that a wrong clock has dated: nobody may take an old file for today's.
  * @param oldest how old they may be, in seconds. Without it they are only mentioned, from a day on.
  */
-export function checkExportAges(
-  exports: readonly Pick<SeparationExport, 'cluster' | 'to'>[],
+export function checkPolicyExportAges(
+  exports: readonly Pick<ClusterPolicyExport, 'cluster' | 'to'>[],
   now: number,
   oldest?: number,
-): { readonly doubts: readonly SeparationCoverageGap[]; readonly notes: readonly SeparationNote[] } {
-  const found = exports.flatMap(({ cluster, to }): readonly SeparationCoverageGap[] => {
+): { readonly doubts: readonly ShareSeparationCoverageGap[]; readonly notes: readonly ShareSeparationReportNote[] } {
+  const found = exports.flatMap(({ cluster, to }): readonly ShareSeparationCoverageGap[] => {
     const age = (now - Date.parse(to)) / 1000;
     if (age >= -MAX_CLOCK_SKEW_SECONDS && age <= (oldest ?? DAY_SECONDS)) return [];
     const time = `${formatUtcMinute(to)} UTC`;
@@ -75,7 +75,10 @@ export function checkExportAges(
 }
 
 /** Who lets whom in, where that matters and is not in the export: the first version had no place for it. */
-function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
+function findMissingTrustData(
+  world: ClusterAccessModel,
+  topology: WalletTopology,
+): readonly ShareSeparationCoverageGap[] {
   const { cluster, namespaces } = world.export;
   const byCertificate = world.roles.some(({ type }) => type === 'cert');
   const hasAuthority = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
@@ -83,10 +86,12 @@ function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopolog
     (role) =>
       ['jwt', 'oidc', 'kubernetes'].includes(role.type) &&
       world.mount(role.accessor)?.trusts === undefined &&
-      isNodeRole(world, topology, role),
+      isMpcNodeAuthRole(world, topology, role),
   );
   const missing = [
-    ...(isLegacyExport(world.export) && byCertificate && hasAuthority ? ['which CAs the cert auth method trusts'] : []),
+    ...(isLegacyPolicyExport(world.export) && byCertificate && hasAuthority
+      ? ['which CAs the cert auth method trusts']
+      : []),
     ...(isHidden ? ["which JWT issuers the nodes' auth methods trust"] : []),
   ];
   return missing.map((what) => ({
@@ -97,11 +102,14 @@ function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopolog
   }));
 }
 
-function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
+function findPartialExportGaps(
+  world: ClusterAccessModel,
+  topology: WalletTopology,
+): readonly ShareSeparationCoverageGap[] {
   const { cluster, scope, unread } = world.export;
   const mend =
     'Export the cluster again with a token that has the policy from quorate separation export --print-policy.';
-  const whole: readonly SeparationCoverageGap[] =
+  const whole: readonly ShareSeparationCoverageGap[] =
     scope === ''
       ? []
       : [
@@ -115,13 +123,13 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
   return [
     ...whole,
     ...findMissingTrustData(world, topology),
-    ...unread.map(({ namespace, path, why }): SeparationCoverageGap => ({
+    ...unread.map(({ namespace, path, why }): ShareSeparationCoverageGap => ({
       code: 'export-partial',
       cluster,
       what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
-    ...world.strange.map(({ key, why }): SeparationCoverageGap => ({
+    ...world.strange.map(({ key, why }): ShareSeparationCoverageGap => ({
       code: 'policy-strange',
       cluster,
       what: `policy ${getPolicyName(key)} is not valid: ${why}`,
@@ -133,7 +141,7 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
 function findMissingStores(
   world: ClusterAccessModel,
   { name, cluster, namespace, mount }: NodeShareLocation,
-): readonly SeparationCoverageGap[] {
+): readonly ShareSeparationCoverageGap[] {
   const place = world.namespace(namespace);
   if (place === undefined) {
     const what = `${name} stores its share in ${namespace}, which is not in the policy export of ${cluster}`;
@@ -163,7 +171,7 @@ function findMissingStores(
 export function findCrossClusterCaTrust(
   all: readonly PrincipalAccess[],
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly SeparationCoverageGap[] {
+): readonly ShareSeparationCoverageGap[] {
   return all.flatMap(({ principal: { cluster, name, role }, ways }) => {
     if (role?.type !== 'cert' || ways.length === 0) return [];
     const others = [...worlds.values()].filter((world) => world.export.cluster !== cluster);
@@ -171,7 +179,7 @@ export function findCrossClusterCaTrust(
       namespaces.flatMap(({ path, mounts }) =>
         mounts
           .filter(({ type, signs }) => type === 'pki' && certRoleTrustsCa(role, signs))
-          .map((mount): SeparationCoverageGap => ({
+          .map((mount): ShareSeparationCoverageGap => ({
             code: 'logins-uncertain',
             cluster,
             what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,

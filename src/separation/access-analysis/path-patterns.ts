@@ -53,7 +53,7 @@ export function ruleCoversPath(rule: PolicyRulePath, path: string): boolean {
  * The most general name with which the rule speaks of a path of this kind: the one in the rule, or one that nobody has.
  * Undefined when it speaks of none; empty when the kind has no open name.
  */
-export function findNameMatchingRule(
+export function findResourceNameMatchedByRule(
   { parts, isPrefix, wild }: PolicyRulePath,
   kind: ApiPathPattern,
 ): string | undefined {
@@ -91,9 +91,12 @@ export function findNameMatchingRule(
  * A name for each way in which the rules together can treat a path of this kind: those in the rules, and for each
  * wildcard one that as few other rules as possible speak of.
  */
-export function listNamesMatchingRules(rules: readonly PolicyRulePath[], kind: ApiPathPattern): readonly string[] {
-  const own = rules.map((rule) => findNameMatchingRule(rule, kind)).filter((name) => name !== undefined);
-  const speaking = rules.filter((rule) => findNameMatchingRule(rule, kind) !== undefined);
+export function listResourceNamesMatchedByRules(
+  rules: readonly PolicyRulePath[],
+  kind: ApiPathPattern,
+): readonly string[] {
+  const own = rules.map((rule) => findResourceNameMatchedByRule(rule, kind)).filter((name) => name !== undefined);
+  const speaking = rules.filter((rule) => findResourceNameMatchedByRule(rule, kind) !== undefined);
   return [...new Set(own)].flatMap((name) => {
     if (!name.endsWith(ANY_NAME_PLACEHOLDER)) return [name];
     const start = name.slice(0, -ANY_NAME_PLACEHOLDER.length);

@@ -2,16 +2,16 @@ import { Acl, allowsParameters, type NamespacedPolicyRule } from '../policy/acl.
 import { CAPABILITY_BITS } from '../policy/parse.ts';
 import {
   renderRuleTemplate,
-  renderRuleForAnyEntity,
-  renderRuleForEditableEntity,
+  renderTemplatedRuleWithWildcards,
+  renderTemplatedRuleForSelfEditingEntity,
   isTemplatedPath,
 } from '../policy/template.ts';
-import { type RoleCredentials, listRoleCredentials } from './role-credentials.ts';
+import { type TokensIssuedByRole, listTokensIssuedByRole } from './role-credentials.ts';
 import { getRoleApiPath } from './deny-policy-removal/policy-removal-requests.ts';
 import {
   ruleCoversPath,
-  findNameMatchingRule,
-  listNamesMatchingRules,
+  findResourceNameMatchedByRule,
+  listResourceNamesMatchedByRules,
   type ApiPathPattern,
   fillApiPathPattern,
   type PolicyRulePath,
@@ -49,13 +49,13 @@ export function renderPolicyRules(
   { entity, isFree }: SimulatedVaultToken,
 ): readonly (NamespacedPolicyRule | undefined)[] {
   return rules.map((rule) => {
-    const own = isFree === true ? renderRuleForEditableEntity(rule) : rule;
+    const own = isFree === true ? renderTemplatedRuleForSelfEditingEntity(rule) : rule;
     return own === undefined ? undefined : renderRuleTemplate(own, entity?.template, allow);
   });
 }
 
 /** The rules of what somebody holds, by policy, as `renderPolicyRules`. */
-export function renderCredentialRules(
+export function renderTokenPolicyRules(
   world: ClusterAccessModel,
   credential: SimulatedVaultToken,
 ): readonly { readonly key: NamespacedPolicyName; readonly rules: readonly (NamespacedPolicyRule | undefined)[] }[] {
@@ -199,8 +199,8 @@ export class PolicyEvaluator {
   }
 
   /** What logins by a role give that leads anywhere. */
-  readonly logins = memoise((role: NamespacedRole): RoleCredentials => {
-    const { own, known } = listRoleCredentials(this.#world, this, role);
+  readonly logins = memoise((role: NamespacedRole): TokensIssuedByRole => {
+    const { own, known } = listTokensIssuedByRole(this.#world, this, role);
     return { own: own.filter((one) => this.leads(one)), known: known.filter((one) => this.leads(one)) };
   });
 
@@ -217,7 +217,7 @@ export class PolicyEvaluator {
 
   /** The names by which its rules treat paths of a kind in different ways. */
   names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
-    return listNamesMatchingRules(this.rulesOf(credential).map(pathOf), kind);
+    return listResourceNamesMatchedByRules(this.rulesOf(credential).map(pathOf), kind);
   }
 
   /** The rule that lets a credential do one of `bits` at a path, where none refuses it. */
@@ -251,13 +251,13 @@ export class PolicyEvaluator {
 
   /** The rules of a credential, filled in for its holder. */
   rulesOf(credential: SimulatedVaultToken): readonly NamespacedPolicyRule[] {
-    return renderCredentialRules(this.#world, credential).flatMap(({ rules }) =>
+    return renderTokenPolicyRules(this.#world, credential).flatMap(({ rules }) =>
       rules.filter((rule) => rule !== undefined),
     );
   }
 
   #evaluate(credential: SimulatedVaultToken): Evaluation {
-    const filled = renderCredentialRules(this.#world, credential);
+    const filled = renderTokenPolicyRules(this.#world, credential);
     const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
     const speaking = new Map<SensitiveEndpoint, Grant[]>();
     for (const { key, rules } of filled) {
@@ -265,7 +265,8 @@ export class PolicyEvaluator {
       for (const { rule: index, target } of this.#interests.get(key) ?? []) {
         const [rule, path] = [rules[index], paths[index]];
         // A template speaks of more before it is filled in.
-        if (rule === undefined || path === undefined || findNameMatchingRule(path, target.path) === undefined) continue;
+        if (rule === undefined || path === undefined || findResourceNameMatchedByRule(path, target.path) === undefined)
+          continue;
         const there = speaking.get(target);
         if (there === undefined) speaking.set(target, [{ rule, path }]);
         else there.push({ rule, path });
@@ -343,7 +344,7 @@ function candidates(
   const there = names.filter((name) =>
     those.some((grant) => ruleCoversPath(grant.path, fillApiPathPattern(path, name))),
   );
-  return [...new Set([...listNamesMatchingRules(all, path), ...there])];
+  return [...new Set([...listResourceNamesMatchedByRules(all, path), ...there])];
 }
 
 function pathOf({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
@@ -362,11 +363,11 @@ function findRuleTargets(
   all: readonly SensitiveEndpoint[],
   byStart: ReadonlyMap<string, readonly SensitiveEndpoint[]>,
 ): readonly { readonly target: SensitiveEndpoint; readonly name: string }[] {
-  const own = parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path);
+  const own = parsePolicyRulePath(rule.namespace + renderTemplatedRuleWithWildcards(rule).path);
   const [start = '', ...more] = own.parts;
   const near = start === '+' || (own.isPrefix && more.length === 0) ? all : (byStart.get(start) ?? []);
   return near.flatMap((target) => {
-    const name = findNameMatchingRule(own, target.path);
+    const name = findResourceNameMatchedByRule(own, target.path);
     return name === undefined ? [] : [{ target, name }];
   });
 }

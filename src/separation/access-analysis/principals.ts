@@ -1,15 +1,15 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { ExportedToken } from '../export-schema.ts';
+import type { ExportedTokenMetadata } from '../export-schema.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
 import type { WalletTopology } from '../wallet-topology.ts';
 import type { PolicyEvaluator } from './policy-evaluator.ts';
-import { listEntityLoginCredentials } from './role-credentials.ts';
+import { listEntityLoginTokens } from './role-credentials.ts';
 import {
   type IdentityProfile,
-  buildEntityProfile,
-  buildGroupProfile,
-  buildRoleProfile,
-  buildTokenProfile,
+  buildEntityIdentityProfile,
+  buildGroupIdentityProfile,
+  buildRoleIdentityProfile,
+  buildTokenIdentityProfile,
 } from './identity-matching.ts';
 import {
   buildNamespacedPolicyNames,
@@ -47,14 +47,14 @@ export function listPrincipals(
   evaluator: PolicyEvaluator,
   topology: WalletTopology,
 ): readonly Principal[] {
-  const ofNodes = new Set(world.roles.filter((role) => isNodeRole(world, topology, role)));
+  const ofNodes = new Set(world.roles.filter((role) => isMpcNodeAuthRole(world, topology, role)));
   const byNodes = new Map(
     [...ofNodes].flatMap((role) =>
       evaluator
         .login(role)
         .map(({ namespace, token }) => [
           [namespace, `auth/${role.mount}login`, ...[...token].sort()].join(' '),
-          buildRoleProfile(world, role, true),
+          buildRoleIdentityProfile(world, role, true),
         ]),
     ),
   );
@@ -92,7 +92,10 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
  * @param byNodes the logins of nodes: each is that node's own, whatever its entity is called elsewhere.
  */
 function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
-  const alike = new Map<string, { readonly credential: SimulatedVaultToken; readonly tokens: ExportedToken[] }>();
+  const alike = new Map<
+    string,
+    { readonly credential: SimulatedVaultToken; readonly tokens: ExportedTokenMetadata[] }
+  >();
   for (const token of world.export.tokens) {
     const credential = tokenCredential(world, token);
     if (credential === undefined) continue;
@@ -117,14 +120,16 @@ function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, Identity
       credentials: [credential],
       whom:
         node ??
-        (owner === undefined ? buildTokenProfile(world, first?.accessor ?? '') : buildEntityProfile(world, owner)),
+        (owner === undefined
+          ? buildTokenIdentityProfile(world, first?.accessor ?? '')
+          : buildEntityIdentityProfile(world, owner)),
       fix: `revoke the token: ${getVaultCliName(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
 }
 
 /** Undefined for a token of an entity that is disabled: the server refuses it. Exports leave out those of deleted ones. */
-function tokenCredential(world: ClusterAccessModel, token: ExportedToken): SimulatedVaultToken | undefined {
+function tokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata): SimulatedVaultToken | undefined {
   const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;
@@ -139,7 +144,7 @@ function tokenCredential(world: ClusterAccessModel, token: ExportedToken): Simul
 }
 
 /** Whether it is the login of a node of this cluster. */
-export function isNodeRole(
+export function isMpcNodeAuthRole(
   world: ClusterAccessModel,
   { wallets }: WalletTopology,
   { namespace, mount, name }: NamespacedRole,
@@ -163,7 +168,7 @@ function rolePrincipal(
 ): Principal {
   const { namespace, mount, kind, name, type } = role;
   const where = mount.replace(/\/$/, '');
-  const whom = buildRoleProfile(world, role, isNode);
+  const whom = buildRoleIdentityProfile(world, role, isNode);
   const isOpen = type === 'approle' && role.open;
   return {
     cluster: world.export.cluster,
@@ -191,8 +196,8 @@ function entities(
     cluster: world.export.cluster,
     kind: 'entity',
     name: `${known.namespace}entity ${known.entity.name}`,
-    credentials: listEntityLoginCredentials(world, evaluator, known, ofNodes),
-    whom: buildEntityProfile(world, known),
+    credentials: listEntityLoginTokens(world, evaluator, known, ofNodes),
+    whom: buildEntityIdentityProfile(world, known),
   }));
 }
 
@@ -209,7 +214,7 @@ function groups(world: ClusterAccessModel): readonly Principal[] {
         credentials: [
           { namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity, group: group.id },
         ],
-        whom: buildGroupProfile(world, group.alias.mountAccessor),
+        whom: buildGroupIdentityProfile(world, group.alias.mountAccessor),
         narrow: `grant the policies of group ${group.name} to named people instead`,
       },
     ];

@@ -22,18 +22,18 @@ interface PolicyRelevance {
 }
 
 /** What a login by a role gives, by who they are. */
-export interface RoleCredentials {
+export interface TokensIssuedByRole {
   /** To whom the role belongs, or to somebody whom the server does not know yet. */
   readonly own: readonly SimulatedVaultToken[];
   /** To those whom it knows, and who may be the ones that the role lets in. */
   readonly known: readonly SimulatedVaultToken[];
 }
 
-export function listRoleCredentials(
+export function listTokensIssuedByRole(
   world: ClusterAccessModel,
   judge: PolicyRelevance,
   role: NamespacedRole,
-): RoleCredentials {
+): TokensIssuedByRole {
   const { namespace, accessor } = role;
   const token = rolePolicies(world, role);
   const depends = token.some((key) => judge.dependsOnHolder(key));
@@ -111,7 +111,7 @@ function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly
  * What an entity gets by each of its logins, but for those that only this one has: they are looked at by themselves.
  * @param but logins of which that is said elsewhere.
  */
-export function listEntityLoginCredentials(
+export function listEntityLoginTokens(
   world: ClusterAccessModel,
   judge: PolicyRelevance,
   known: ResolvedEntity,
@@ -135,7 +135,7 @@ export function listEntityLoginCredentials(
     if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
     const isListed = world.rolesAt(accessor).some((role) => same(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listEntityCredentialsWithoutRolePolicies(known))
+      for (const credential of listEntityTokensWithoutRolePolicies(known))
         found.set(judge.searchKey(credential), credential);
   }
   return [...found.values()];
@@ -145,7 +145,7 @@ export function listEntityLoginCredentials(
 const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
 
 /** Who an entity is without what its login adds. */
-export function listEntityCredentialsWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
+export function listEntityTokensWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
   if (entity.entity.disabled) return [];
   const { namespace, policies } = entity;
   return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];
@@ -192,7 +192,7 @@ function fits(allowed: readonly string[] | undefined, value: string | undefined)
  * What tokens a token role gives to somebody. Facts: OpenBao 2.7, resolveTokenPolicies and resolveEntityAlias in
  * internal/vault/token_store.go.
  */
-export function listTokenRoleCredentials(
+export function listTokensIssuedByTokenRole(
   world: ClusterAccessModel,
   role: NamespacedRole,
   maker: SimulatedVaultToken,

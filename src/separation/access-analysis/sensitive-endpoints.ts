@@ -1,8 +1,8 @@
 import type { WalletNodeRef, WalletTopology, NodeShareLocation } from '../wallet-topology.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
-import { type ExportedMount, isLegacyExport } from '../export-schema.ts';
+import { type ExportedMount, isLegacyPolicyExport } from '../export-schema.ts';
 import { ANY_NAME_PLACEHOLDER, type ApiPathPattern, parseApiPathPattern } from './path-patterns.ts';
-import { ENTITY_ALIAS_PATHS, listRemovalRequestPatterns } from './deny-policy-removal/policy-removal-requests.ts';
+import { ENTITY_ALIAS_PATHS, listPolicyRemovalRequestPatterns } from './deny-policy-removal/policy-removal-requests.ts';
 import { listPolicyCaseVariants } from './name-case-variants.ts';
 import { getPolicyName, getPolicyNamespace, type NamespacedRole, type ClusterAccessModel } from './cluster-model.ts';
 
@@ -19,7 +19,7 @@ export type SensitiveEndpointEffect =
   | { readonly kind: 'policies'; readonly namespace: string }
   /** Writes the text of a policy. */
   | { readonly kind: 'writes'; readonly namespace: string; readonly name: string }
-  /** Edits policies, identities or roles, which may detach a deny: see `DenyRemovalSearch`. */
+  /** Edits policies, identities or roles, which may detach a deny: see `RemovableDenyRuleSearch`. */
   | { readonly kind: 'edits' }
   | { readonly kind: 'login'; readonly role: NamespacedRole }
   | { readonly kind: 'mount'; readonly accessor: string }
@@ -80,7 +80,7 @@ export function listSensitiveEndpoints(
   ];
 }
 
-/** The store of `createKvNodeStore`: envelopes hold the shares; the statements beside them are public. */
+/** The store of `createKvShareStore`: envelopes hold the shares; the statements beside them are public. */
 function shareTargets(node: NodeShareLocation & { readonly wallet: string }): readonly SensitiveEndpoint[] {
   const base = `${node.namespace}${node.mount}`;
   const entry = `${node.wallet}/envelopes`;
@@ -202,7 +202,7 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
       ),
       effect: writes,
     })),
-    ...listRemovalRequestPatterns(own.auth.filter(({ type }) => type !== 'token').map(({ path }) => path)).map(
+    ...listPolicyRemovalRequestPatterns(own.auth.filter(({ type }) => type !== 'token').map(({ path }) => path)).map(
       ({ path, bits }): SensitiveEndpoint => ({ path: at(path), bits, effect: () => ({ kind: 'edits' }) }),
     ),
     // OpenBao from 2.6.1 on; the old path answers 405.
@@ -384,7 +384,7 @@ function pkiTargets(
   { path, signs }: ExportedMount,
 ): readonly SensitiveEndpoint[] {
   // An old export does not say it, which is a doubt of its own.
-  if (isLegacyExport(world.export)) return [];
+  if (isLegacyPolicyExport(world.export)) return [];
   const mount = `${namespace}${path}`;
   const effect = (): ReturnType<SensitiveEndpoint['effect']> => ({ kind: 'issues', mount, signs });
   return [

@@ -1,15 +1,15 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { WalletShareLayout } from '../wallet-topology.ts';
 import type {
-  SeparationBreach,
+  ShareSeparationBreach,
   SuggestedFix,
   AccessMatrixRow,
-  ReportedAccessStep,
+  ReportedEscalationStep,
   ReportedAccessPath,
 } from './findings.ts';
 import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './group-principals-by-person.ts';
 import type { ShareAccessPath } from './access-path-search.ts';
-import type { AccessStep } from './access-steps.ts';
+import type { PrivilegeEscalationStep } from './access-steps.ts';
 import { buildPolicyRuleId } from './cluster-model.ts';
 import type { ShareOperation } from './sensitive-endpoints.ts';
 
@@ -19,7 +19,7 @@ interface PrincipalPath {
 }
 
 interface WalletEvaluation {
-  readonly breaches: readonly { readonly breach: SeparationBreach; readonly person: PrincipalOwner }[];
+  readonly breaches: readonly { readonly breach: ShareSeparationBreach; readonly person: PrincipalOwner }[];
   /** False where there were too many logins to look at all that can be one somebody's. */
   readonly isWhole: boolean;
 }
@@ -98,7 +98,7 @@ function findShortestPaths(
   return [...best.values()];
 }
 
-function evidence(found: readonly PrincipalPath[]): Pick<SeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
+function evidence(found: readonly PrincipalPath[]): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
   const changes = suggestFixes(found);
   return {
     nodes: found.map(({ way }) => way.node),
@@ -134,7 +134,7 @@ function toReportedPath({ from: { principal }, way: { node, power, steps } }: Pr
   return { cluster: principal.cluster, principal: principal.name, node: node.node, power, steps: all };
 }
 
-function toReportedStep({ text, rule }: AccessStep): ReportedAccessStep {
+function toReportedStep({ text, rule }: PrivilegeEscalationStep): ReportedEscalationStep {
   if (rule === undefined) return { text };
   return {
     text,

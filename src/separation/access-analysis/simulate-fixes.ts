@@ -1,7 +1,7 @@
-import type { SeparationExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../export-schema.ts';
 import type { WalletTopology } from '../wallet-topology.ts';
-import type { SeparationBreach, SuggestedFix, SeparationProof } from './findings.ts';
-import { proveSeparation, type SeparationProofOptions } from './check-share-separation.ts';
+import type { ShareSeparationBreach, SuggestedFix, ShareSeparationProof } from './findings.ts';
+import { proveShareSeparation, type ShareSeparationProofOptions } from './check-share-separation.ts';
 
 /** How many logins may be looked at once more, in all that is tried: with so many, some seconds. */
 const MAX_REEVALUATED_PRINCIPALS = 20_000;
@@ -12,11 +12,11 @@ const MAX_REEVALUATED_PRINCIPALS = 20_000;
  * @param onProbe told what was asked of the policies that a change which is advised has changed.
  */
 export function simulateBreachFixes(
-  proof: SeparationProof,
+  proof: ShareSeparationProof,
   topology: WalletTopology,
-  exports: readonly SeparationExport[],
-  { onProbe }: SeparationProofOptions = {},
-): SeparationProof {
+  exports: readonly ClusterPolicyExport[],
+  { onProbe }: ShareSeparationProofOptions = {},
+): ShareSeparationProof {
   let left = MAX_REEVALUATED_PRINCIPALS;
   const size = exports
     .flatMap(({ namespaces, tokens }) => [
@@ -24,18 +24,18 @@ export function simulateBreachFixes(
       ...namespaces.map((one) => one.entities.length + one.roles.length),
     ])
     .reduce((sum, count) => sum + count, 1);
-  const tried = new Map<string, SeparationProof>();
-  const after = (change: SuggestedFix): SeparationProof | undefined => {
+  const tried = new Map<string, ShareSeparationProof>();
+  const after = (change: SuggestedFix): ShareSeparationProof | undefined => {
     const key = [change.cluster, change.rule ?? '', change.principal ?? ''].join('\n');
     const known = tried.get(key);
     if (known !== undefined || left < size) return known;
     left -= size;
-    const made = proveSeparation(topology, exports, { after: change });
+    const made = proveShareSeparation(topology, exports, { after: change });
     tried.set(key, made);
     return made;
   };
   const asked = new Set<SuggestedFix>();
-  const breaches = proof.breaches.map((breach): SeparationBreach => {
+  const breaches = proof.breaches.map((breach): ShareSeparationBreach => {
     const { changes = [], ...rest } = breach;
     const results = changes.map((change) => ({ change, then: after(change) }));
     const best = [isBreachResolved, isBreachChanged].flatMap(
@@ -53,7 +53,7 @@ export function simulateBreachFixes(
   if (onProbe !== undefined) {
     for (const change of asked) {
       if (change.rule === undefined) continue;
-      proveSeparation(topology, exports, {
+      proveShareSeparation(topology, exports, {
         after: change,
         onProbe: (world, probe) => {
           const { token, identity } = probe.credential;
@@ -66,7 +66,7 @@ export function simulateBreachFixes(
 }
 
 /** Nobody who has a part in the breach has one in any other of its kind. */
-function isBreachResolved({ code, wallet, ways }: SeparationBreach, { breaches }: SeparationProof): boolean {
+function isBreachResolved({ code, wallet, ways }: ShareSeparationBreach, { breaches }: ShareSeparationProof): boolean {
   const names = new Set(ways.map(({ cluster, principal }) => `${cluster} ${principal}`));
   return !breaches.some(
     (one) =>
@@ -77,7 +77,7 @@ function isBreachResolved({ code, wallet, ways }: SeparationBreach, { breaches }
 }
 
 /** Not all who have a part in the breach have one in another of its kind. */
-function isBreachChanged({ code, wallet, ways }: SeparationBreach, { breaches }: SeparationProof): boolean {
+function isBreachChanged({ code, wallet, ways }: ShareSeparationBreach, { breaches }: ShareSeparationProof): boolean {
   return !breaches.some((one) => {
     const names = new Set(one.ways.map(({ cluster, principal }) => `${cluster} ${principal}`));
     return (

@@ -3,7 +3,7 @@ import type { ExportedMount, ExportedRole } from '../export-schema.ts';
 import {
   type ResponseData,
   getBooleanField,
-  getListMapField,
+  getMapOfListsField,
   type ClusterExportReader,
   getStringField,
   getStringListField,
@@ -127,7 +127,7 @@ function boundOf(answer: ResponseData): Record<string, string[]> {
     bound['certificate'] = [`sha256:${createHash('sha256').update(certificate).digest('hex')}`];
     bound['authority'] = [...listTrustedCas(certificate)];
   }
-  for (const [claim, values] of Object.entries(getListMapField(answer, 'bound_claims')))
+  for (const [claim, values] of Object.entries(getMapOfListsField(answer, 'bound_claims')))
     bound[`claim ${claim}`] = values.sort();
   return bound;
 }

@@ -1,4 +1,4 @@
-import type { ExportedEntity, ExportedToken } from '../export-schema.ts';
+import type { ExportedEntity, ExportedTokenMetadata } from '../export-schema.ts';
 
 interface EntitySnapshot {
   /** Accessors of the tokens that were there before any entity was read. */
@@ -16,9 +16,9 @@ interface EntitySnapshot {
  * read, and all entities were.
  */
 export function omitTokensOfDeletedEntities(
-  tokens: readonly ExportedToken[],
+  tokens: readonly ExportedTokenMetadata[],
   { earlier, entities, isWhole }: EntitySnapshot,
-): ExportedToken[] {
+): ExportedTokenMetadata[] {
   const known = new Set(entities.flatMap(({ id, merged }) => [id, ...merged]));
   return tokens.filter(
     ({ accessor, entity }) => !isWhole || entity === undefined || known.has(entity) || !earlier.has(accessor),

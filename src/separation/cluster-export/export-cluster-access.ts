@@ -4,21 +4,21 @@ import { listPath, readPath, writePath } from '../../vault/api/commands.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
 import {
-  SEPARATION_EXPORT_FORMAT,
+  CLUSTER_POLICY_EXPORT_FORMAT,
   type ExportedEntity,
   type ExportedGroup,
   type ExportedMount,
   type ExportedNamespace,
-  type ExportedToken,
-  type SeparationExport,
+  type ExportedTokenMetadata,
+  type ClusterPolicyExport,
 } from '../export-schema.ts';
 import {
   type ResponseData,
   getObjectListField,
   getCountField,
   getBooleanField,
-  getListMapField,
-  isFieldNotFalse,
+  getMapOfListsField,
+  getBooleanFieldDefaultTrue,
   getStringMapField,
   ClusterExportReader,
   getStringField,
@@ -40,7 +40,7 @@ interface ReadOptions {
 interface NamespaceInfo {
   readonly path: string;
   readonly id: string;
-  readonly seal: SeparationExport['seal'] | null;
+  readonly seal: ClusterPolicyExport['seal'] | null;
 }
 
 /**
@@ -48,7 +48,7 @@ interface NamespaceInfo {
  * `unread`. Lists are read whole, then what is on them, several at a time: what changes meanwhile may be in or not.
  * @throws QuorateError `sealed`; `server-response` when the server does not tell its cluster's id; as sessions do.
  */
-export async function exportClusterAccess(session: PeerSession, options: ReadOptions): Promise<SeparationExport> {
+export async function exportClusterAccess(session: PeerSession, options: ReadOptions): Promise<ClusterPolicyExport> {
   const { signal, now = () => new Date() } = options;
   const from = now().toISOString();
   const status = await session.peer.sealStatus(omitUndefined({ signal }));
@@ -60,14 +60,14 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
   const earlier = new Set<string>();
   for (const { path } of places) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
   const namespaces: ExportedNamespace[] = [];
-  const tokens: SeparationExport['tokens'] = [];
+  const tokens: ClusterPolicyExport['tokens'] = [];
   for (const place of places) {
     namespaces.push(await readNamespace(reader, place));
     tokens.push(...(await readTokens(reader, place.path)));
   }
   const [audit, server] = scope === '' ? await readServer(reader) : [[], null];
   return {
-    format: SEPARATION_EXPORT_FORMAT,
+    format: CLUSTER_POLICY_EXPORT_FORMAT,
     cluster: options.cluster,
     clusterId: id,
     flavour: status.flavour,
@@ -148,8 +148,8 @@ async function readNamespace(
       : {
           name,
           text: getStringField(answer, 'policy'),
-          slashes: isFieldNotFalse(answer, 'allow_slashes_in_identity_templates'),
-          wildcards: isFieldNotFalse(answer, 'allow_wildcards_in_identity_templates'),
+          slashes: getBooleanFieldDefaultTrue(answer, 'allow_slashes_in_identity_templates'),
+          wildcards: getBooleanFieldDefaultTrue(answer, 'allow_wildcards_in_identity_templates'),
         },
   );
   const roles: ExportedNamespace['roles'] = [];
@@ -187,7 +187,7 @@ function mountsOf(answer: ResponseData | undefined): ExportedMount[] {
 
 async function readServer(
   reader: ClusterExportReader,
-): Promise<[SeparationExport['audit'], SeparationExport['server']]> {
+): Promise<[ClusterPolicyExport['audit'], ClusterPolicyExport['server']]> {
   const devices = await reader.read('', readPath('audits'));
   const audit = Object.entries(devices ?? {}).flatMap(([path, device]) =>
     path.endsWith('/') && isRecord(device) ? [{ path, type: getStringField(device, 'type') }] : [],
@@ -251,7 +251,7 @@ async function listTokens(reader: ClusterExportReader, namespace: string): Promi
 }
 
 /** The tokens that live in a namespace, by accessor. Batch tokens have none: what hands them out is in the export. */
-async function readTokens(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedToken[]> {
+async function readTokens(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedTokenMetadata[]> {
   const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
     const path = writePath('tokenLookupAccessor');
@@ -267,7 +267,7 @@ async function readTokens(reader: ClusterExportReader, namespace: string): Promi
       path: getStringField(answer, 'path'),
       policies: getStringListField(answer, 'policies'),
       identityPolicies: getStringListField(answer, 'identity_policies'),
-      externalPolicies: getListMapField(answer, 'external_namespace_policies'),
+      externalPolicies: getMapOfListsField(answer, 'external_namespace_policies'),
       ...(entity === '' ? {} : { entity }),
       ...(role === '' ? {} : { role }),
       type: getStringField(answer, 'type'),
@@ -326,7 +326,7 @@ const EXPORT_POLICY_ROOT_RULES: typeof EXPORT_POLICY_RULES = [
  * one, because `+` before `sys/` would match mounts too.
  * @param namespaces from the root on, such as `team/a`.
  */
-export function renderSeparationExportPolicy(namespaces: readonly string[]): string {
+export function renderAclPolicyForExportCommand(namespaces: readonly string[]): string {
   const block = (title: string, prefix: string, rules: typeof EXPORT_POLICY_RULES): string =>
     [
       `# ${title}`,

@@ -151,7 +151,7 @@ export function getBooleanField(answer: ResponseData, key: string): boolean {
 }
 
 /** Of what a server allows unless it says that it refuses it: HashiCorp Vault, and OpenBao before 2.6, say nothing. */
-export function isFieldNotFalse(answer: ResponseData, key: string): boolean {
+export function getBooleanFieldDefaultTrue(answer: ResponseData, key: string): boolean {
   return answer[key] !== false;
 }
 
@@ -166,7 +166,7 @@ export function getStringMapField(answer: ResponseData, key: string): Record<str
   return Object.fromEntries(Object.entries(value).filter((one): one is [string, string] => typeof one[1] === 'string'));
 }
 
-export function getListMapField(answer: ResponseData, key: string): Record<string, string[]> {
+export function getMapOfListsField(answer: ResponseData, key: string): Record<string, string[]> {
   const value = answer[key];
   return isRecord(value)
     ? Object.fromEntries(Object.keys(value).map((one) => [one, getStringListField(value, one)]))

@@ -1,4 +1,4 @@
-import type { ShareAccessKind, SeparationProof, SmallestColludingSet } from '../access-analysis/findings.ts';
+import type { ShareAccessKind, ShareSeparationProof, SmallestColludingSet } from '../access-analysis/findings.ts';
 
 /** The wording about custodians that the table and the HTML page share. */
 
@@ -8,7 +8,11 @@ const ROLES: Readonly<Record<ShareAccessKind, string>> = {
   backup: 'backup custodian of',
 };
 
-export function describeCustodianQuorum({ kind, threshold, names }: SeparationProof['custodians'][number]): string {
+export function describeCustodianQuorum({
+  kind,
+  threshold,
+  names,
+}: ShareSeparationProof['custodians'][number]): string {
   return `${threshold} of ${names.length} ${kind} custodians`;
 }
 

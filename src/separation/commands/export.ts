@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { formatCount, formatRelativePath } from '../../core/text-layout.ts';
-import type { SeparationExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../export-schema.ts';
 import { clusterOptions } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
@@ -41,8 +41,8 @@ export const command = defineCommand({
   async run(context, values) {
     const scopes = (values.namespace ?? []).map((path) => path.replace(/^\/+|\/+$/g, ''));
     if (values['print-policy'] === true) {
-      const { renderSeparationExportPolicy } = await import('../cluster-export/export-cluster-access.ts');
-      const policy = renderSeparationExportPolicy(scopes);
+      const { renderAclPolicyForExportCommand } = await import('../cluster-export/export-cluster-access.ts');
+      const policy = renderAclPolicyForExportCommand(scopes);
       context.output.result({ policy }, () => policy.trimEnd().split('\n'));
       return undefined;
     }
@@ -63,7 +63,7 @@ export const command = defineCommand({
   },
 });
 
-async function read(context: CommandContext, cluster: ConnectedCluster): Promise<SeparationExport> {
+async function read(context: CommandContext, cluster: ConnectedCluster): Promise<ClusterPolicyExport> {
   const held = context.heldLogin(cluster);
   try {
     const { session } = await context.atLeader(cluster.peers, held.login);
@@ -96,13 +96,13 @@ interface Files {
 /** The signature is made first, so that no export is left without. */
 async function write(
   context: CommandContext,
-  made: SeparationExport,
+  made: ClusterPolicyExport,
   output: string,
   key: string | undefined,
 ): Promise<Files> {
-  const [{ serialiseSeparationExport, EXPORT_SIGNATURE_NAMESPACE }, { writeNewFile }, { createHash }] =
+  const [{ serialiseClusterPolicyExport, POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE }, { writeNewFile }, { createHash }] =
     await Promise.all([import('../export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
-  const bytes = new TextEncoder().encode(serialiseSeparationExport(made));
+  const bytes = new TextEncoder().encode(serialiseClusterPolicyExport(made));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {
     await writeNewFile(output, bytes);
@@ -111,7 +111,7 @@ async function write(
   const { sshKeygen } = await context.programs();
   const { signal } = context;
   const file = resolve(context.cwd, key);
-  const signed = await sshKeygen.sign({ key: file, namespace: EXPORT_SIGNATURE_NAMESPACE, bytes, signal });
+  const signed = await sshKeygen.sign({ key: file, namespace: POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE, bytes, signal });
   const signature = `${output}.sig`;
   await writeNewFile(output, bytes);
   await writeNewFile(signature, signed);
@@ -127,7 +127,7 @@ const SINGULAR = {
   tokens: 'token',
 } as const;
 
-function show({ output, cwd }: CommandContext, made: SeparationExport, files: Files): void {
+function show({ output, cwd }: CommandContext, made: ClusterPolicyExport, files: Files): void {
   const { namespaces, tokens, unread } = made;
   const counts: Readonly<Record<keyof typeof SINGULAR, number>> = {
     namespaces: namespaces.length,

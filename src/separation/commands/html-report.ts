@@ -1,5 +1,5 @@
 import {
-  renderCode,
+  renderHtmlCode,
   type HtmlContent,
   renderDefinitionList,
   type Html,
@@ -10,19 +10,19 @@ import {
 } from '../../core/html.ts';
 import {
   groupSimilarBreaches,
-  type SeparationCoverageGap,
-  type SeparationProof,
+  type ShareSeparationCoverageGap,
+  type ShareSeparationProof,
   type AccessMatrixRow,
 } from '../access-analysis/findings.ts';
 import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
-import type { SeparationExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../export-schema.ts';
 import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
 
 /** An export as it was found, and who signed it. */
-export interface LoadedSeparationExport {
+export interface LoadedClusterPolicyExport {
   readonly file: string;
   readonly sha256: string;
-  readonly export: SeparationExport;
+  readonly export: ClusterPolicyExport;
   /** The principal of the checker's own file whose key signed it. */
   readonly signedBy?: string;
 }
@@ -43,9 +43,9 @@ const REPORT_STYLE = `
  * shown as text.
  */
 export function renderSeparationHtml(
-  proof: SeparationProof,
+  proof: ShareSeparationProof,
   { wallets }: WalletTopology,
-  exports: readonly LoadedSeparationExport[],
+  exports: readonly LoadedClusterPolicyExport[],
 ): string {
   const title = `Who can access the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
   const body = markup`<p class="soft">Proof of separation</p>
@@ -63,7 +63,7 @@ export function renderSeparationHtml(
   return renderHtmlPage(title, body, REPORT_STYLE);
 }
 
-function verdict({ breaches, doubts }: SeparationProof): Html {
+function verdict({ breaches, doubts }: ShareSeparationProof): Html {
   if (breaches.length > 0) {
     return markup`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
   }
@@ -75,7 +75,7 @@ function verdict({ breaches, doubts }: SeparationProof): Html {
 
 const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
 
-function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: SeparationProof): Html {
+function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: ShareSeparationProof): Html {
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
     const found = reach.find((one) => one.wallet === name && one.node === node);
@@ -105,7 +105,7 @@ function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: Se
     ${more > 0 ? markup`<p>And ${more} more without a breach.</p> ` : undefined}`;
 }
 
-function custodyPart(name: string, { custodians, smallestSets }: SeparationProof): Html {
+function custodyPart(name: string, { custodians, smallestSets }: ShareSeparationProof): Html {
   const rows = custodians
     .filter(({ wallet }) => wallet === name)
     .map((one) => [one.node, describeCustodianQuorum(one), one.names.join(', ')]);
@@ -128,7 +128,7 @@ function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof 
             ${steps.map(
               ({ text, policy, rule, line }) =>
                 markup`<li>
-                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderCode(rule)}</span>`}
+                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderHtmlCode(rule)}</span>`}
                 </li> `,
             )}
           </ol> `,
@@ -142,7 +142,7 @@ function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undef
   return items.length === 0 ? undefined : markup`${items.map(render)}`;
 }
 
-function doubtTable(doubts: readonly SeparationCoverageGap[]): Html | undefined {
+function doubtTable(doubts: readonly ShareSeparationCoverageGap[]): Html | undefined {
   if (doubts.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Problem', 'Fix'],
@@ -162,7 +162,7 @@ const NOTES = {
   'server-not-asked': 'policies were evaluated only by quorate, and not cross-checked with a server',
 } as const;
 
-function noteTable({ notes }: SeparationProof): Html | undefined {
+function noteTable({ notes }: ShareSeparationProof): Html | undefined {
   if (notes.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Kind', 'Details'],
@@ -170,7 +170,7 @@ function noteTable({ notes }: SeparationProof): Html | undefined {
   );
 }
 
-function exportTable(exports: readonly LoadedSeparationExport[]): Html {
+function exportTable(exports: readonly LoadedClusterPolicyExport[]): Html {
   const parts = exports.map(
     ({ sha256, signedBy, export: { cluster, clusterId, flavour, version, to } }) =>
       markup`<h3>${cluster}</h3>
@@ -178,8 +178,8 @@ function exportTable(exports: readonly LoadedSeparationExport[]): Html {
           ['Exported at', to],
           ['Signed by', signedBy ?? 'unknown (no signature was checked)'],
           ['Server', `${flavour === 'openbao' ? 'OpenBao' : 'HashiCorp Vault'} ${version}`],
-          ['Cluster id', renderCode(clusterId)],
-          ['SHA-256 of the export', renderCode(sha256)],
+          ['Cluster id', renderHtmlCode(clusterId)],
+          ['SHA-256 of the export', renderHtmlCode(sha256)],
         ])} `,
   );
   return markup`<p>Changes that were made after these exports are not covered.</p>

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { basename, resolve } from 'node:path';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import type { LoadedSeparationExport } from './html-report.ts';
+import type { LoadedClusterPolicyExport } from './html-report.ts';
 import type { ClusterConfig, Config } from '../../config/config.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
@@ -11,15 +11,19 @@ import { readFileWithLimit } from '../../core/files/files.ts';
 import { parseDurationOption } from '../../core/duration.ts';
 import { decodeText } from '../../core/text-encoding.ts';
 import type { BackupCustodian } from '../../config/wallet-backup.ts';
-import { resolveNodeAuth } from '../../config/wallets.ts';
+import { resolveMpcNodeAuth } from '../../config/wallets.ts';
 import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities.ts';
 import {
-  EXPORT_SIGNATURE_NAMESPACE,
-  MAX_EXPORT_BYTES,
-  parseSeparationExport,
-  type SeparationExport,
+  POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE,
+  MAX_POLICY_EXPORT_BYTES,
+  parseClusterPolicyExport,
+  type ClusterPolicyExport,
 } from '../export-schema.ts';
-import type { SeparationCoverageGap, SeparationNote, SeparationProof } from '../access-analysis/findings.ts';
+import type {
+  ShareSeparationCoverageGap,
+  ShareSeparationReportNote,
+  ShareSeparationProof,
+} from '../access-analysis/findings.ts';
 import type {
   SealCustodians,
   ConfiguredCustodianIdentity,
@@ -83,8 +87,8 @@ export const command = defineCommand({
     const { exports, doubts } = await readExports(context, files, allowed);
     const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
     const { proof, comparison } = await runProof(context, topology, exports, server);
-    const { checkExportAges } = await import('../access-analysis/incomplete-export-checks.ts');
-    const ages = checkExportAges(
+    const { checkPolicyExportAges } = await import('../access-analysis/incomplete-export-checks.ts');
+    const ages = checkPolicyExportAges(
       exports.map((one) => one.export),
       Date.now(),
       oldest,
@@ -120,19 +124,19 @@ async function requireWalletConfig(context: CommandContext, wallet: string | und
 async function runProof(
   context: CommandContext,
   topology: WalletTopology,
-  exports: readonly LoadedSeparationExport[],
+  exports: readonly LoadedClusterPolicyExport[],
   server: 'must' | 'may' | 'no',
-): Promise<{ readonly proof: SeparationProof; readonly comparison?: CapabilityComparison }> {
-  const [{ proveSeparation }, { simulateBreachFixes }] = await Promise.all([
+): Promise<{ readonly proof: ShareSeparationProof; readonly comparison?: CapabilityComparison }> {
+  const [{ proveShareSeparation }, { simulateBreachFixes }] = await Promise.all([
     import('../access-analysis/check-share-separation.ts'),
     import('../access-analysis/simulate-fixes.ts'),
   ]);
   const read = exports.map((one) => one.export);
-  if (server === 'no') return { proof: simulateBreachFixes(proveSeparation(topology, read), topology, read) };
+  if (server === 'no') return { proof: simulateBreachFixes(proveShareSeparation(topology, read), topology, read) };
   const { createCapabilityQueryCollector } = await import('../compare-capabilities.ts');
   const questions = createCapabilityQueryCollector(topology);
   const options = { onProbe: questions.take };
-  const proof = simulateBreachFixes(proveSeparation(topology, read, options), topology, read, options);
+  const proof = simulateBreachFixes(proveShareSeparation(topology, read, options), topology, read, options);
   const all: readonly CapabilityQuery[] = questions.all();
   const comparison = await tryCrossCheck(context, read, all, server === 'must');
   if ('why' in comparison) {
@@ -140,7 +144,7 @@ async function runProof(
     return { proof: { ...proof, notes: [...proof.notes, { code: 'server-not-asked', what }] } };
   }
   const disagreements = comparison.disagreements.map(
-    ({ cluster, policies, path, ours, theirs }): SeparationCoverageGap => ({
+    ({ cluster, policies, path, ours, theirs }): ShareSeparationCoverageGap => ({
       code: 'engines-disagree',
       cluster,
       what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
@@ -155,7 +159,7 @@ const MAX_CROSS_CHECKED_POLICY_SETS = 500;
 
 async function tryCrossCheck(
   context: CommandContext,
-  exports: readonly SeparationExport[],
+  exports: readonly ClusterPolicyExport[],
   questions: readonly CapabilityQuery[],
   must: boolean,
 ): Promise<CapabilityComparison | { readonly why: string }> {
@@ -174,16 +178,16 @@ async function tryCrossCheck(
   }
 }
 
-const SIGNATURES_UNCHECKED: SeparationNote = {
+const SIGNATURES_UNCHECKED: ShareSeparationReportNote = {
   code: 'signature-unchecked',
   what: 'the signatures of the policy exports were not checked',
 };
 
 function withFindings(
-  proof: SeparationProof,
-  doubts: readonly SeparationCoverageGap[],
-  notes: readonly SeparationNote[],
-): SeparationProof {
+  proof: ShareSeparationProof,
+  doubts: readonly ShareSeparationCoverageGap[],
+  notes: readonly ShareSeparationReportNote[],
+): ShareSeparationProof {
   return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
 }
 
@@ -191,8 +195,8 @@ function withFindings(
 async function report(
   { output }: CommandContext,
   topology: WalletTopology,
-  proof: SeparationProof,
-  exports: readonly LoadedSeparationExport[],
+  proof: ShareSeparationProof,
+  exports: readonly LoadedClusterPolicyExport[],
   comparison: CapabilityComparison | undefined,
 ): Promise<number | undefined> {
   const { formatSeparationProof } = await import('./text-report.ts');
@@ -218,7 +222,7 @@ async function report(
   throw error;
 }
 
-function toProofError({ breaches, doubts }: SeparationProof): QuorateError | undefined {
+function toProofError({ breaches, doubts }: ShareSeparationProof): QuorateError | undefined {
   if (breaches.length > 0) {
     const hint = 'Apply the fix shown for each breach, and run quorate separation export again.';
     return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
@@ -235,22 +239,25 @@ function toProofError({ breaches, doubts }: SeparationProof): QuorateError | und
 /**
  * Reads exports, and checks the signature beside each against the checker's own keys.
  * @returns them, and a doubt for each that nobody known has signed; none where signatures are not asked for.
- * @throws QuorateError as files and `parseSeparationExport` do.
+ * @throws QuorateError as files and `parseClusterPolicyExport` do.
  */
 async function readExports(
   context: CommandContext,
   files: readonly string[],
   allowedSigners: string | undefined,
-): Promise<{ readonly exports: readonly LoadedSeparationExport[]; readonly doubts: readonly SeparationCoverageGap[] }> {
-  const exports: LoadedSeparationExport[] = [];
-  const doubts: SeparationCoverageGap[] = [];
+): Promise<{
+  readonly exports: readonly LoadedClusterPolicyExport[];
+  readonly doubts: readonly ShareSeparationCoverageGap[];
+}> {
+  const exports: LoadedClusterPolicyExport[] = [];
+  const doubts: ShareSeparationCoverageGap[] = [];
   for (const file of files) {
     const path = resolve(context.cwd, file);
-    const bytes = await readFileWithLimit(path, MAX_EXPORT_BYTES);
+    const bytes = await readFileWithLimit(path, MAX_POLICY_EXPORT_BYTES);
     const one = {
       file: path,
       sha256: createHash('sha256').update(bytes).digest('hex'),
-      export: parseSeparationExport(decodeText(bytes, path), basename(path)),
+      export: parseClusterPolicyExport(decodeText(bytes, path), basename(path)),
     };
     const signedBy =
       allowedSigners === undefined ? undefined : await findExportSigner(context, path, bytes, allowedSigners);
@@ -279,7 +286,14 @@ async function findExportSigner(
   const { sshKeygen } = await context.programs();
   const { signal } = context;
   for (const identity of await sshKeygen.findPrincipals({ allowedSigners, signature, signal })) {
-    const asked = { allowedSigners, identity, namespace: EXPORT_SIGNATURE_NAMESPACE, signature, bytes, signal };
+    const asked = {
+      allowedSigners,
+      identity,
+      namespace: POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE,
+      signature,
+      bytes,
+      signal,
+    };
     if ((await sshKeygen.verify(asked)).ok) return identity;
   }
   return undefined;
@@ -320,7 +334,7 @@ function topologyNode(
   name: string,
   { cluster, namespace, mount, auth, role, backup }: DescribedNode,
 ): NodeShareLocation {
-  const login = resolveNodeAuth(wallet, name, { role, auth });
+  const login = resolveMpcNodeAuth(wallet, name, { role, auth });
   return {
     name,
     cluster,

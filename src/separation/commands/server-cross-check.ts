@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities.ts';
-import type { SeparationExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../export-schema.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
 
@@ -15,7 +15,7 @@ import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.
  */
 export async function crossCheckWithTemporaryServer(
   context: CommandContext,
-  exports: readonly SeparationExport[],
+  exports: readonly ClusterPolicyExport[],
   questions: readonly CapabilityQuery[],
 ): Promise<CapabilityComparison> {
   return context.output.progress('checking the policies with a temporary server', async () => {
@@ -35,8 +35,8 @@ export async function crossCheckWithTemporaryServer(
 
 async function crossCheckFlavour(
   context: CommandContext,
-  flavour: SeparationExport['flavour'],
-  exports: readonly SeparationExport[],
+  flavour: ClusterPolicyExport['flavour'],
+  exports: readonly ClusterPolicyExport[],
   questions: readonly CapabilityQuery[],
 ): Promise<CapabilityComparison> {
   const { signal } = context;
@@ -67,7 +67,7 @@ async function crossCheckFlavour(
   }
 }
 
-async function assertSameServerVersion(peer: Peer, exports: readonly SeparationExport[]): Promise<void> {
+async function assertSameServerVersion(peer: Peer, exports: readonly ClusterPolicyExport[]): Promise<void> {
   const { version, flavour } = await peer.sealStatus();
   const other = exports.find((one) => one.version !== version || one.flavour !== flavour);
   if (other === undefined) return;

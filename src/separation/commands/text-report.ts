@@ -1,9 +1,9 @@
 import { formatCount, wrapWithHangingIndent, formatTable, wrapLines } from '../../core/text-layout.ts';
 import {
   groupSimilarBreaches,
-  type SeparationBreach,
-  type SeparationCoverageGap,
-  type SeparationProof,
+  type ShareSeparationBreach,
+  type ShareSeparationCoverageGap,
+  type ShareSeparationProof,
   type AccessMatrixRow,
 } from '../access-analysis/findings.ts';
 import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
@@ -17,7 +17,7 @@ const MAX_NAME_CHARACTERS = 34;
 
 /** The proof for people, in lines of at most 80 characters where names are not longer. */
 export function formatSeparationProof(
-  proof: SeparationProof,
+  proof: ShareSeparationProof,
   { wallets }: WalletTopology,
   paint: TextColours,
 ): string[] {
@@ -37,7 +37,7 @@ export function formatSeparationProof(
 
 function walletLines(
   { name, threshold, nodes }: WalletShareLayout,
-  { rows, breaches }: SeparationProof,
+  { rows, breaches }: ShareSeparationProof,
   paint: TextColours,
 ): string[] {
   const guilty = new Set(breaches.filter(({ wallet }) => wallet === name).map(({ who }) => who));
@@ -65,7 +65,7 @@ function walletLines(
   return more > 0 ? [...lines, `and ${more} more identities without a breach`, ''] : lines;
 }
 
-function custodyLines(name: string, { custodians, smallestSets }: SeparationProof): string[] {
+function custodyLines(name: string, { custodians, smallestSets }: ShareSeparationProof): string[] {
   const quorums = custodians
     .filter(({ wallet }) => wallet === name)
     .flatMap((one) =>
@@ -113,7 +113,7 @@ function cell({ reach }: AccessMatrixRow, wallet: string, node: string): string 
   return found.direct ? all : `via ${all}`;
 }
 
-function breachLines({ code, what, ways, mend }: SeparationBreach, paint: TextColours): string[] {
+function breachLines({ code, what, ways, mend }: ShareSeparationBreach, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.bad('BREACH')}  `, `${what} (${code})`),
     ...ways.flatMap(({ cluster, node, principal, steps }) => [
@@ -127,14 +127,14 @@ function breachLines({ code, what, ways, mend }: SeparationBreach, paint: TextCo
   ];
 }
 
-function doubtLines({ code, what, mend }: SeparationCoverageGap, paint: TextColours): string[] {
+function doubtLines({ code, what, mend }: ShareSeparationCoverageGap, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
   ];
 }
 
-function noteLines({ notes }: SeparationProof): string[] {
+function noteLines({ notes }: ShareSeparationProof): string[] {
   const titles = {
     'root-token': 'root tokens',
     'sudo': 'sudo',
@@ -157,7 +157,7 @@ function listed<T>(items: readonly T[], render: (item: T) => string[]): string[]
   return [...items.slice(0, MAX_LISTED_ITEMS).flatMap(render), ...(more > 0 ? [`and ${more} more`] : [])];
 }
 
-function verdict({ breaches, doubts, principals }: SeparationProof, paint: TextColours): string {
+function verdict({ breaches, doubts, principals }: ShareSeparationProof, paint: TextColours): string {
   const looked = `${formatCount(principals, 'principal', 'principals')} checked`;
   if (breaches.length > 0)
     return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${looked}`;

@@ -1,7 +1,7 @@
 import type {
-  SeparationBreach,
-  SeparationNote,
-  SeparationProof,
+  ShareSeparationBreach,
+  ShareSeparationReportNote,
+  ShareSeparationProof,
   SmallestColludingSet,
 } from '../access-analysis/findings.ts';
 import type { PrincipalOwner } from '../access-analysis/group-principals-by-person.ts';
@@ -11,7 +11,7 @@ import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
 import { CustodianIdentityResolver } from './identities.ts';
 import { findCustodianOverlaps } from './overlapping-custodians.ts';
 import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
-import { type ShareAccessGroup, findSmallestColludingSet } from './smallest-colluding-set.ts';
+import { type ShareAccessQuorum, findSmallestColludingSet } from './smallest-colluding-set.ts';
 
 /**
  * Checks the seal and backup custodians of all wallets, against each other and against the logins that read shares.
@@ -22,7 +22,7 @@ export function checkCustodianSeparation(
   worlds: ReadonlyMap<string, ClusterAccessModel>,
   persons: readonly PrincipalOwner[],
   known: readonly IdentityProfile[],
-): Pick<SeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
+): Pick<ShareSeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
   const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
   const identities = new CustodianIdentityResolver(topology, [...known, ...logins]);
   const results = topology.wallets.map((wallet) => {
@@ -52,7 +52,7 @@ export function checkCustodianSeparation(
 function toAccess(
   { node, kind, threshold, holders }: CustodianQuorum,
   identities: CustodianIdentityResolver,
-): ShareAccessGroup {
+): ShareAccessQuorum {
   const members = holders.map((holder) => ({ id: identities.identifyHolder(holder), name: holder.name }));
   return { node, kind, threshold, members };
 }
@@ -62,7 +62,7 @@ function listReaders(
   wallet: WalletShareLayout,
   persons: readonly PrincipalOwner[],
   identities: CustodianIdentityResolver,
-): readonly ShareAccessGroup[] {
+): readonly ShareAccessQuorum[] {
   const people = persons.flatMap(({ name, parts }, index) => {
     const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
     if (whom === undefined) return [];
@@ -82,14 +82,14 @@ function listReaders(
 /** A custodian with a login to another node's share still needs other people, so this is a note and not a breach. */
 function noteCustodianLogins(
   wallet: string,
-  custody: readonly ShareAccessGroup[],
-  readers: readonly ShareAccessGroup[],
-): readonly SeparationNote[] {
+  custody: readonly ShareAccessQuorum[],
+  readers: readonly ShareAccessQuorum[],
+): readonly ShareSeparationReportNote[] {
   return custody.flatMap(({ node, kind, members }) =>
     readers
       .filter((access) => access.node !== node)
       .flatMap((access) =>
-        members.flatMap(({ id, name }): readonly SeparationNote[] => {
+        members.flatMap(({ id, name }): readonly ShareSeparationReportNote[] => {
           const login = access.members.find((one) => one.id === id);
           if (login === undefined) return [];
           const what = `${name} is a ${kind} custodian of ${node}, and can read the share of ${access.node} of ${wallet} as ${login.name}`;
@@ -103,7 +103,7 @@ function noteCustodianLogins(
 function findLoneCustodian(
   { name: wallet, threshold }: WalletShareLayout,
   smallest: SmallestColludingSet | undefined,
-): readonly SeparationBreach[] {
+): readonly ShareSeparationBreach[] {
   const [person, second] = smallest?.people ?? [];
   if (person === undefined || second !== undefined) return [];
   const { who, ways } = person;

@@ -1,15 +1,15 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { groupNamesOfSamePerson } from '../access-analysis/group-principals-by-person.ts';
 import {
-  type SamePersonNameSets,
+  type NamesGroupedByPerson,
   type IdentityProfile,
-  buildPersonProfile,
+  buildPersonIdentityProfile,
 } from '../access-analysis/identity-matching.ts';
 import type { ConfiguredCustodianIdentity, WalletTopology } from '../wallet-topology.ts';
 
 /** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
 export class CustodianIdentityResolver {
-  readonly #names: SamePersonNameSets;
+  readonly #names: NamesGroupedByPerson;
 
   /** @param logins the names of all logins and entities in the exports. */
   constructor({ wallets, custodians, people = [] }: WalletTopology, logins: readonly IdentityProfile[]) {
@@ -17,7 +17,7 @@ export class CustodianIdentityResolver {
     const holders = [...custodians, ...backups].flatMap((one) => one.holders);
     this.#names = groupNamesOfSamePerson([
       ...logins,
-      ...people.map((names) => buildPersonProfile(names.flatMap(listSpellings))),
+      ...people.map((names) => buildPersonIdentityProfile(names.flatMap(listSpellings))),
       ...holders.map(describeCustodian),
     ]);
   }
@@ -35,7 +35,7 @@ export class CustodianIdentityResolver {
 }
 
 function describeCustodian({ name, keys }: ConfiguredCustodianIdentity): IdentityProfile {
-  const whom = buildPersonProfile(listSpellings(name));
+  const whom = buildPersonIdentityProfile(listSpellings(name));
   return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
 }
 

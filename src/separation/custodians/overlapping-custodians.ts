@@ -1,4 +1,4 @@
-import type { SeparationBreach } from '../access-analysis/findings.ts';
+import type { ShareSeparationBreach } from '../access-analysis/findings.ts';
 import type { CustodianIdentityResolver } from './identities.ts';
 import type { CustodianQuorum } from './quorums.ts';
 
@@ -10,7 +10,7 @@ export function findCustodianOverlaps(
   wallet: string,
   quorums: readonly CustodianQuorum[],
   identities: CustodianIdentityResolver,
-): readonly SeparationBreach[] {
+): readonly ShareSeparationBreach[] {
   const guards = (seal: CustodianQuorum, node: string): boolean =>
     seal.kind === 'seal' &&
     quorums.some((one) => one.kind === 'seal' && one.source === seal.source && one.node === node);
@@ -28,7 +28,7 @@ function describeOverlap(
   one: CustodianQuorum,
   other: CustodianQuorum,
   identities: CustodianIdentityResolver,
-): SeparationBreach | undefined {
+): ShareSeparationBreach | undefined {
   const others = new Set(other.holders.map((holder) => identities.identifyHolder(holder)));
   const both = one.holders.filter((holder) => others.has(identities.identifyHolder(holder)));
   if (both.length === 0) return undefined;

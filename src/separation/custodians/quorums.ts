@@ -23,7 +23,7 @@ export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'clu
 }
 
 /** Names the innermost seal in front of a node's store. */
-export function findNodeSealName(
+export function findSealProtectingNodeShare(
   { cluster, namespace }: NodeShareLocation,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
 ): string {
@@ -41,7 +41,7 @@ export function listCustodianQuorums(
 ): readonly CustodianQuorum[] {
   return nodes.flatMap((described): readonly CustodianQuorum[] => {
     const { name: node, backup } = described;
-    const source = findNodeSealName(described, worlds);
+    const source = findSealProtectingNodeShare(described, worlds);
     const seal = custodians.find((one) => formatSealName(one) === source);
     return [
       ...(seal === undefined

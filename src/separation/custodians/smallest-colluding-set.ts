@@ -1,7 +1,7 @@
 import type { ShareAccessKind, SmallestColludingSet } from '../access-analysis/findings.ts';
 
 /** One way to a node's share: `threshold` of the members together. A login has the threshold 1. */
-export interface ShareAccessGroup {
+export interface ShareAccessQuorum {
   readonly node: string;
   readonly kind: ShareAccessKind;
   readonly threshold: number;
@@ -13,7 +13,7 @@ export interface ShareAccessGroup {
 const MAX_COMBINATIONS = 20_000;
 
 interface Choice {
-  readonly access: ShareAccessGroup;
+  readonly access: ShareAccessQuorum;
   readonly ids: readonly string[];
 }
 
@@ -24,7 +24,7 @@ interface Choice {
 export function findSmallestColludingSet(
   wallet: string,
   threshold: number,
-  accesses: readonly ShareAccessGroup[],
+  accesses: readonly ShareAccessQuorum[],
 ): SmallestColludingSet | undefined {
   const entries = accesses.flatMap((access, index) => access.members.map((member) => ({ ...member, access, index })));
   const byPerson = Map.groupBy(entries, ({ id }) => id);
@@ -69,7 +69,7 @@ function* combine([first, ...rest]: readonly (readonly string[])[]): Generator<r
 
 /** Returns a function that fills the threshold with the shared people who are present, and then with as few others as possible. */
 function createChooser(
-  access: ShareAccessGroup,
+  access: ShareAccessQuorum,
   sharedIds: ReadonlySet<string>,
 ): (present: ReadonlySet<string>) => Choice | undefined {
   const weighted = [...Map.groupBy(access.members, ({ id }) => id)]

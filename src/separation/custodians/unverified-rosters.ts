@@ -1,16 +1,18 @@
-import type { SeparationCoverageGap } from '../access-analysis/findings.ts';
+import type { ShareSeparationCoverageGap } from '../access-analysis/findings.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
 import type { WalletTopology } from '../wallet-topology.ts';
-import { findNodeSealName, formatSealName } from './quorums.ts';
+import { findSealProtectingNodeShare, formatSealName } from './quorums.ts';
 
 /** Reports the seals without a roster, and the rosters that do not match their seal. */
 export function findUnverifiedRosters(
   { wallets, custodians }: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly SeparationCoverageGap[] {
-  const doubts: SeparationCoverageGap[] = [];
+): readonly ShareSeparationCoverageGap[] {
+  const doubts: ShareSeparationCoverageGap[] = [];
   const known = new Set(custodians.map(formatSealName));
-  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findNodeSealName(node, worlds))))) {
+  for (const seal of new Set(
+    wallets.flatMap(({ nodes }) => nodes.map((node) => findSealProtectingNodeShare(node, worlds))),
+  )) {
     if (known.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
     doubts.push({

@@ -49,7 +49,7 @@ export function renderRuleTemplate(
 ): NamespacedPolicyRule | undefined {
   if (!isTemplatedPath(rule.path)) return rule;
   // What the clock brings in cannot be known beforehand.
-  if (/\{\{\s*time\./.test(rule.path)) return renderRuleForAnyEntity(rule);
+  if (/\{\{\s*time\./.test(rule.path)) return renderTemplatedRuleWithWildcards(rule);
   const [start = '', ...pieces] = rule.path.split('{{');
   let path = start;
   for (const piece of pieces) {
@@ -75,7 +75,7 @@ function withAnything(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions):
 }
 
 /** The rule for somebody who is not known: what is filled in can be any text. */
-export function renderRuleForAnyEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule {
+export function renderTemplatedRuleWithWildcards(rule: NamespacedPolicyRule): NamespacedPolicyRule {
   if (!isTemplatedPath(rule.path)) return rule;
   return { ...rule, path: rule.path.slice(0, rule.path.indexOf('{{')) + '*' };
 }
@@ -88,11 +88,11 @@ const ENTITY_SEGMENT_PATTERN = new RegExp(`(?<=^|/)${ENTITY_VALUE_PATTERN.source
  * The rule for somebody who gives their entity whatever name and metadata they like: `+` in place of these, or any text
  * where they are a part of a segment. They get around such a rule that denies: undefined.
  */
-export function renderRuleForEditableEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
+export function renderTemplatedRuleForSelfEditingEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
   if (!ENTITY_VALUE_PATTERN.test(rule.path)) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
   const path = rule.path.replace(ENTITY_SEGMENT_PATTERN, '+');
-  return ENTITY_VALUE_PATTERN.test(path) ? renderRuleForAnyEntity(rule) : { ...rule, path };
+  return ENTITY_VALUE_PATTERN.test(path) ? renderTemplatedRuleWithWildcards(rule) : { ...rule, path };
 }
 
 function resolveSelector(

@@ -1,8 +1,8 @@
 import { isRecord } from '../responses/field-reader.ts';
 import {
   type LogCollectorLine,
-  hasCollectorPrefix,
-  isDroppedMessagesNotice,
+  hasLogCollectorPrefix,
+  isSyslogDroppedMessagesNotice,
   unwrapCriLogLine,
   unwrapJsonLogLine,
 } from './log-collectors.ts';
@@ -74,7 +74,7 @@ function classifyPrefixed(line: string): ClassifiedLogLine | undefined {
     if (ENTRY_TRACE.test(around) || OPAQUE.test(around)) {
       return content?.kind === 'entry' ? { kind: 'unreadable', entry: content.entry } : UNREADABLE;
     }
-    return content ?? classifyOther(json, hasCollectorPrefix(line));
+    return content ?? classifyOther(json, hasLogCollectorPrefix(line));
   }
   return undefined;
 }
@@ -90,9 +90,9 @@ function classifyText(line: string): ClassifiedLogLine {
   if (isTextServerLogLine(line) && !line.includes('hmac-sha256:') && findEntryStarts(line).length === 0) {
     return { kind: 'server', entry: parseRekeyLogLine(line) };
   }
-  return OPAQUE.test(line) || isDroppedMessagesNotice(line)
+  return OPAQUE.test(line) || isSyslogDroppedMessagesNotice(line)
     ? UNREADABLE
-    : classifyOther(line, hasCollectorPrefix(line));
+    : classifyOther(line, hasLogCollectorPrefix(line));
 }
 
 const classifyOther = (text: string, hasPrefix: boolean): ClassifiedLogLine =>

@@ -5,7 +5,7 @@ import { getResponseData } from '../responses/parse.ts';
 import { apiCall } from '../api/commands.ts';
 
 /** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
-export const HASH_TIMEOUT_MS = 10_000;
+export const AUDIT_HASH_TIMEOUT_MS = 10_000;
 
 /** The tolerance when a recorded time is compared with an audit log: clocks differ, and recording follows the response. */
 export const CLOCK_TOLERANCE_MS = 60_000;
@@ -22,7 +22,7 @@ export interface AuditHashes {
 export async function fetchAuditHashes(
   session: PeerSession,
   text: string,
-  options: VaultRequestOptions = { timeout: HASH_TIMEOUT_MS },
+  options: VaultRequestOptions = { timeout: AUDIT_HASH_TIMEOUT_MS },
 ): Promise<AuditHashes> {
   const root = session.inNamespace('');
   const listed = await root.request(...apiCall('audits'), undefined, options);

@@ -59,10 +59,10 @@ function isDockerPart(content: string): boolean {
 const TEXT_PREFIX =
   /^(?:\d+ )?(?:<\d{1,3}>(?:1 )?)?(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d |\[pod\/)|^-- (?:Boot|Reboot|Journal|Logs|No entries)/;
 
-export const hasCollectorPrefix = (line: string): boolean => TEXT_PREFIX.test(line);
+export const hasLogCollectorPrefix = (line: string): boolean => TEXT_PREFIX.test(line);
 
 const LOSS_NOTICE =
   /Suppressed \d+ messages from|messages lost due to rate-limiting|to drop messages due to rate-limiting|\[[\d.]+[BKMG] blob data\]/;
 
 /** Whether journald or rsyslog reports that it dropped or hid messages. */
-export const isDroppedMessagesNotice = (line: string): boolean => LOSS_NOTICE.test(line);
+export const isSyslogDroppedMessagesNotice = (line: string): boolean => LOSS_NOTICE.test(line);

@@ -34,7 +34,7 @@ export interface AuditLogSummary extends LogLineCounts {
 export const openAuditLog = (path: string): AuditLogInput => ({ name: path, stream: readChunks(path) });
 
 /** Opens the logs that a command was given, each once. `-` is standard input. */
-export function openAuditLogArguments(
+export function openAuditLogsFromArguments(
   files: readonly string[],
   context: { readonly cwd: string; readonly stdin: AsyncIterable<Buffer> },
 ): AuditLogInput[] {
@@ -116,7 +116,7 @@ export function describeAuditLogGaps({ name, unreadable, firstUnreadable, isTrun
 export const hasAuditEntries = ({ from, isOfServer }: AuditLogSummary): boolean => from !== undefined && !isOfServer;
 
 /** Names the logs without any audit entry. That is normal for a Vault standby, and otherwise means a wrong file. */
-export const describeLogsWithoutEntries = (logs: readonly AuditLogSummary[]): string[] =>
+export const describeLogsWithoutAuditEntries = (logs: readonly AuditLogSummary[]): string[] =>
   logs.filter((log) => !hasAuditEntries(log)).map(({ name }) => `No audit entry in ${name}`);
 
 export const UNREADABLE_LOG_HINT =

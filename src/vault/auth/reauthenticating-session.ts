@@ -1,7 +1,7 @@
 import { apiCall } from '../api/commands.ts';
 import { isInvalidTokenResponse } from '../responses/errors.ts';
 import type { VaultRequestOptions, HttpMethod, VaultResponse, PeerSession } from '../cluster/peer.ts';
-import { createRequestMethods } from '../cluster/peer-session.ts';
+import { createVaultRequestHelpers } from '../cluster/peer-session.ts';
 
 /** Holds a login, and replaces it when the server no longer knows its token. */
 export class Reauthenticator<L> {
@@ -57,7 +57,7 @@ export function createReauthenticatingSession(session: PeerSession, logIn: () =>
     };
     return {
       peer: session.peer,
-      ...createRequestMethods(() => session.peer.name, request),
+      ...createVaultRequestHelpers(() => session.peer.name, request),
       download: async (path, sink, options) => (await checked(options)).download(path, sink, options),
       upload: async (path, source, options) => (await checked(options)).upload(path, source, options),
       inNamespace: (namespace) => within((login) => login.inNamespace(namespace)),

@@ -10,7 +10,7 @@ import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import { getResponseData, parseTokenLookup } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
 import { isInvalidTokenResponse } from '../responses/errors.ts';
-import { getVaultVariableName, getVaultCliName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName, getVaultCliName } from '../cluster/cli-name.ts';
 import { requestTokenLookupSelf } from './token-lifecycle.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 
@@ -24,7 +24,7 @@ export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _
   const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
   if (login !== undefined) return login;
   throw new QuorateError('token-missing', 'no token was found', {
-    hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. Vault Agent needs use_auto_auth_token = true.`,
+    hint: `Log in with ${getVaultCliName()} login, set ${getVaultEnvVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. Vault Agent needs use_auto_auth_token = true.`,
   });
 };
 

@@ -1,5 +1,5 @@
 import { apiCall } from '../api/commands.ts';
-import { isLegacyEndpoint, type ProductSpecificEndpointName } from '../cluster/server-product.ts';
+import { isLegacyKeyShareEndpoint, type ProductSpecificEndpointName } from '../cluster/server-product.ts';
 import type { Peer } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';
 
@@ -16,7 +16,7 @@ export async function allowsUnauthenticatedAccess(
 ): Promise<boolean> {
   if (peer.namespace !== '') return false;
   const endpoint = await peer.endpoint(purpose);
-  if (!isLegacyEndpoint(endpoint)) return false;
+  if (!isLegacyKeyShareEndpoint(endpoint)) return false;
   const command = purpose === 'generate-root' ? 'readRootAttempt' : 'readRotationStatus';
   const [method, path] = apiCall(command, { operation: endpoint });
   const anonymous = peer.session();

@@ -14,7 +14,7 @@ let identified: ServerProduct | undefined;
 let usedVaultToken = false;
 
 /** Called at the start of a command. */
-export function resetCliDetection(env: Environment): void {
+export function resetVaultOrBaoDetection(env: Environment): void {
   [environment, identified, usedVaultToken] = [env, undefined, false];
 }
 
@@ -40,4 +40,4 @@ function likelyFlavour(): ServerProduct {
 export const getVaultCliName = (flavour = likelyFlavour()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
 
 /** The name of one of that client's variables, such as `VAULT_CACERT`; quorate reads both spellings. */
-export const getVaultVariableName = (suffix: string): string => `${getVaultCliName().toUpperCase()}_${suffix}`;
+export const getVaultEnvVariableName = (suffix: string): string => `${getVaultCliName().toUpperCase()}_${suffix}`;

@@ -11,7 +11,7 @@ import type {
   VaultResponse,
   PeerSession,
 } from './peer.ts';
-import { createRequestMethods } from './peer-session.ts';
+import { createVaultRequestHelpers } from './peer-session.ts';
 import { isNoActiveNodeResponse } from '../responses/errors.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 
@@ -63,7 +63,7 @@ function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
       get peer() {
         return place.peer;
       },
-      ...createRequestMethods(() => place.peer.name, request),
+      ...createVaultRequestHelpers(() => place.peer.name, request),
       download: (path, sink, options) => here().download(path, sink, options),
       upload: (path, source, options) => here().upload(path, source, options),
       inNamespace: (namespace) => within((session) => session.inNamespace(namespace)),

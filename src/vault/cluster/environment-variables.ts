@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseServerAddress } from '../http/address.ts';
-import { getVaultVariableName } from './cli-name.ts';
+import { getVaultEnvVariableName } from './cli-name.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { createFileContentGivenAsPathError } from '../../core/files/file-errors.ts';
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
@@ -130,7 +130,7 @@ export function buildVaultClientEnv(settings: PeerSettings, address: string): Re
       'usage',
       "quorate's certificate pin cannot be passed to other programs, so they cannot verify the server",
       {
-        hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
+        hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultEnvVariableName('CACERT')}.`,
       },
     );
   }
@@ -184,7 +184,7 @@ function assertTlsVerificationEnabled(env: Environment): void {
   if (NO.has(text)) return;
   if (YES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
-      hint: `Unset the variable, and specify the CA (${getVaultVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
+      hint: `Unset the variable, and specify the CA (${getVaultEnvVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
   }
   throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');

@@ -6,7 +6,7 @@ import type { VaultRequestOptions, HttpMethod, Peer, VaultResponse, PeerSession 
 import { unwrapResponseData, parseListResponse } from '../responses/parse.ts';
 import type { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
-import { isBuiltInMountPath, retryUntilMounted } from '../http/retry-transient.ts';
+import { isBuiltInMountPath, retryUntilMountIsReady } from '../http/retry-transient.ts';
 
 /** For downloads and uploads. */
 const STREAM_TIMEOUT_MS = 3_600_000;
@@ -43,7 +43,7 @@ export function openPeerSession(
       isUnpaginatedListRequest(method, options)
         ? readAllListPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }))
         : client.call(call);
-    return inner !== '' && isBuiltInMountPath(path) ? retryUntilMounted(send, options) : send();
+    return inner !== '' && isBuiltInMountPath(path) ? retryUntilMountIsReady(send, options) : send();
   };
 
   /** Sent once, and hashed by whoever asks. */
@@ -65,7 +65,7 @@ export function openPeerSession(
 
   return {
     peer,
-    ...createRequestMethods(() => peer.name, request),
+    ...createVaultRequestHelpers(() => peer.name, request),
     async download(path, sink, options) {
       const hash = createHash('sha256');
       let size = 0;
@@ -98,7 +98,7 @@ export function openPeerSession(
 }
 
 /** A session's requests, and what can be said by them in fewer words. `name` is that of the peer that answered. */
-export function createRequestMethods(
+export function createVaultRequestHelpers(
   name: () => string,
   request: PeerSession['request'],
 ): Pick<PeerSession, 'request' | 'read' | 'list' | 'write' | 'delete'> {

@@ -51,7 +51,7 @@ export function resolveEndpointPath(
 }
 
 /** Whether a result of `resolveEndpointPath` is one of Vault's paths for operations that take shares. */
-export const isLegacyEndpoint = (path: string): boolean =>
+export const isLegacyKeyShareEndpoint = (path: string): boolean =>
   /^sys\/(?:rekey|rekey-recovery-key|generate-root)$/.test(path);
 
 /** Whether `version` is before `release`, such as `1.21`. A version that is hidden or not understood counts as current. */

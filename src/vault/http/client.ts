@@ -2,9 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import nodeVault from 'node-vault';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { encodeJsonBody, collectBodySecrets } from './json-body.ts';
+import { encodeJsonBody, collectRequestBodySecrets } from './json-body.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { findEdgeRefusal } from '../responses/haproxy-edge-errors.ts';
+import { findHaproxyRejectionError } from '../responses/haproxy-edge-errors.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-header.ts';
 import { encodeApiPath, encodeQueryString } from './path-encoding.ts';
 import type { VaultRequestOptions, HttpMethod, VaultResponse, UploadSource } from '../cluster/peer.ts';
@@ -104,7 +104,7 @@ export class VaultClient {
       call.onRaw?.(reply.body);
       const understood = this.#understand(call, reply);
       // Callers would read this 403 as the server's verdict on their token or its policies.
-      const refused = findEdgeRefusal(call.method, encodeApiPath(call.path), understood);
+      const refused = findHaproxyRejectionError(call.method, encodeApiPath(call.path), understood);
       if (refused !== undefined) throw refused;
       return understood;
     } finally {
@@ -168,7 +168,10 @@ export class VaultClient {
     const { status, body: bytes, sentAt, receivedAt } = reply;
     const failed = status >= 400;
     if (failed) {
-      for (const secret of [...collectBodySecrets(call.body), ...(call.token === undefined ? [] : [call.token])]) {
+      for (const secret of [
+        ...collectRequestBodySecrets(call.body),
+        ...(call.token === undefined ? [] : [call.token]),
+      ]) {
         secret.expose((value) => {
           maskSecretBytes(bytes, value);
         });

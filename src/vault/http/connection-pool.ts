@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import type { ServerAddress } from './address.ts';
 import { isQuorateError, QuorateError, readSystemErrorCode } from '../../core/errors.ts';
-import { type ForwardProxy, addIgnoredProxyToError, addProxyToError } from './proxy.ts';
+import { type ForwardProxy, mentionIgnoredProxyVariableInError, mentionProxyInError } from './proxy.ts';
 import type { PortForwarder } from '../kubernetes/port-forward.ts';
 import {
   findPodNameInCertificate,
@@ -92,7 +92,7 @@ export class PeerHttpAgent extends Agent {
       return await this.#establish(start(address, identity), signal, identity);
     } catch (error) {
       if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
-      throw addIgnoredProxyToError(error, ignoredProxyVariable);
+      throw mentionIgnoredProxyVariableInError(error, ignoredProxyVariable);
     }
   }
 
@@ -190,7 +190,7 @@ const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hi
 /** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
 export function toConnectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
   if (error instanceof QuorateError) return error;
-  if (proxy !== undefined) return addProxyToError(toConnectionError(name, error), proxy);
+  if (proxy !== undefined) return mentionProxyInError(toConnectionError(name, error), proxy);
   const code = readSystemErrorCode(error);
   const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });

@@ -24,10 +24,10 @@ export function encodeJsonBody(value: unknown): Uint8Array {
 }
 
 /** Every `Secret` in a request body, for striking them out of what comes back. */
-export function collectBodySecrets(value: unknown): readonly Secret[] {
+export function collectRequestBodySecrets(value: unknown): readonly Secret[] {
   if (value instanceof Secret) return [value];
-  if (Array.isArray(value)) return value.flatMap(collectBodySecrets);
-  if (isPlainObject(value)) return Object.values(value).flatMap(collectBodySecrets);
+  if (Array.isArray(value)) return value.flatMap(collectRequestBodySecrets);
+  if (isPlainObject(value)) return Object.values(value).flatMap(collectRequestBodySecrets);
   return [];
 }
 

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { getVaultVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
 
 /** A forward proxy through which a peer is reached. */
 export interface ForwardProxy {
@@ -63,7 +63,7 @@ export function formatProxyUrlWithCredentials({ url, credentials }: ForwardProxy
 }
 
 /** Adds the proxy to the error of a tunnel that broke: quorate cannot tell which of the two closed it. */
-export function addProxyToError(error: QuorateError, proxy: ForwardProxy): QuorateError {
+export function mentionProxyInError(error: QuorateError, proxy: ForwardProxy): QuorateError {
   if (error.code !== 'server-unreachable') return error;
   return new QuorateError(error.code, `${error.message}, through the proxy ${proxy.url}`, {
     hint: 'Check that the proxy and the server are running.',
@@ -71,9 +71,9 @@ export function addProxyToError(error: QuorateError, proxy: ForwardProxy): Quora
 }
 
 /** Adds to the error of a direct connection that the environment names a proxy for other programs. */
-export function addIgnoredProxyToError(error: QuorateError, variable: string): QuorateError {
+export function mentionIgnoredProxyVariableInError(error: QuorateError, variable: string): QuorateError {
   if (error.code !== 'server-unreachable' && error.code !== 'server-timeout') return error;
-  const advice = `To connect through that proxy, set ${getVaultVariableName('PROXY_ADDR')} to its URL, with the scheme (http://).`;
+  const advice = `To connect through that proxy, set ${getVaultEnvVariableName('PROXY_ADDR')} to its URL, with the scheme (http://).`;
   return new QuorateError(error.code, `${error.message} (${variable} is set, but quorate does not use it)`, {
     hint: `${error.hint ?? ''} ${advice}`.trim(),
   });

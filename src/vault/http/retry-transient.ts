@@ -1,6 +1,6 @@
 import { retry } from '../../core/retry.ts';
 import type { VaultRequestOptions, VaultResponse } from '../cluster/peer.ts';
-import { isNoRouteResponse } from '../responses/errors.ts';
+import { isUnmountedPathResponse } from '../responses/errors.ts';
 
 /** Covers an election and a load balancer's health checks after it. */
 const GATEWAY_TIMEOUT_MS = 15_000;
@@ -49,7 +49,7 @@ export const isBuiltInMountPath = (path: string): boolean => /^(?:sys|auth\/toke
  * and routes nothing in between (OpenBao 2.7.2). A request that was not routed had no effect, so writes are retried too.
  * @returns the last reply. @throws QuorateError as `send`.
  */
-export function retryUntilMounted<R extends VaultResponse>(
+export function retryUntilMountIsReady<R extends VaultResponse>(
   send: () => Promise<R>,
   options: VaultRequestOptions = {},
 ): Promise<R> {
@@ -57,7 +57,7 @@ export function retryUntilMounted<R extends VaultResponse>(
     timeoutMs: Math.min(NAMESPACE_LOAD_TIMEOUT_MS, options.timeout ?? Infinity),
     firstDelayMs: 50,
     maxDelayMs: 500,
-    retryResult: isNoRouteResponse,
+    retryResult: isUnmountedPathResponse,
     signal: options.signal,
   });
 }

@@ -1,14 +1,14 @@
 import type { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { POD_ERROR_HINTS } from '../kubernetes/error-hints.ts';
-import { getVaultVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
 
 /** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
 const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
 const MAX_SHOWN_NAMES = 5;
 
 const formatCaHint = (): string =>
-  `Specify its CA (ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
+  `Specify its CA (ca in quorate.yaml, --ca or ${getVaultEnvVariableName('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
 
 /** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
 const TLS_ERROR_MESSAGES: readonly (readonly [
@@ -20,7 +20,7 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
     (shown) => ({
       reason: `has a certificate that is valid only for other names${formatCertificateNames(shown)}`,
-      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${getVaultVariableName('TLS_SERVER_NAME')}.`,
+      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${getVaultEnvVariableName('TLS_SERVER_NAME')}.`,
     }),
     POD_ERROR_HINTS.wrongName,
   ],
@@ -30,11 +30,11 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
       shown !== undefined && Date.parse(shown.validTo) < Date.now()
         ? {
             reason: `has a certificate that expired on ${day(shown.validTo)}`,
-            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
+            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultEnvVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
             reason: 'has a certificate whose CA has expired',
-            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
+            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${getVaultEnvVariableName('CACERT')}.`,
           },
   ],
   [
@@ -56,7 +56,7 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
     /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
     () => ({
       reason: 'requires a client certificate from a CA that it trusts',
-      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')}.`,
+      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${getVaultEnvVariableName('CLIENT_CERT')} and ${getVaultEnvVariableName('CLIENT_KEY')}.`,
     }),
   ],
   [

@@ -12,7 +12,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { type ServerAddress, isIpAddress } from './address.ts';
-import { getVaultVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
 import { loadDefaultCaCertificates, clearNodeDefaultCas } from '../../core/trusted-cas.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
@@ -203,7 +203,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
   const { clientCertificate, clientKey, clientIdentity } = settings;
   if ((clientCertificate === undefined) !== (clientKey === undefined)) {
     throw new QuorateError('usage', 'a client certificate and its key must be specified together', {
-      hint: `Give both client-certificate and client-key (${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')}), or neither.`,
+      hint: `Give both client-certificate and client-key (${getVaultEnvVariableName('CLIENT_CERT')} and ${getVaultEnvVariableName('CLIENT_KEY')}), or neither.`,
     });
   }
   clearNodeDefaultCas();

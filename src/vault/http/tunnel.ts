@@ -5,7 +5,7 @@ import { connect as connectTls, type SecureContext } from 'node:tls';
 import { SocksClient } from 'socks';
 import { QuorateError, readSystemErrorCode } from '../../core/errors.ts';
 import { type ServerAddress, isIpAddress } from './address.ts';
-import { getVaultVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
 import type { ForwardProxy } from './proxy.ts';
 
 export interface ProxyTunnelOptions {
@@ -126,7 +126,7 @@ function credentialsError(options: ProxyTunnelOptions): QuorateError {
   if (credentials !== undefined) {
     return proxyError(options, 'rejected the user name or password', `Correct them in ${source}.`);
   }
-  const hint = `Set ${getVaultVariableName('PROXY_ADDR')} to ${url.replace('//', '//USER:PASSWORD@')}.`;
+  const hint = `Set ${getVaultEnvVariableName('PROXY_ADDR')} to ${url.replace('//', '//USER:PASSWORD@')}.`;
   return proxyError(options, 'requires a user name and password', hint);
 }
 

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { EDGE_ERROR_TEXTS, isEdgeRateLimit } from './haproxy-edge-errors.ts';
+import { HAPROXY_ERROR_TEXTS, isHaproxyRateLimitResponse } from './haproxy-edge-errors.ts';
 import type { VaultResponse } from '../cluster/peer.ts';
 
 type ErrorResponse = Pick<VaultResponse, 'status' | 'errors'>;
@@ -43,7 +43,7 @@ export function toResponseError(who: string, asked: string, reply: ErrorResponse
     });
   }
   if (status === 429) {
-    const limit = isEdgeRateLimit(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
+    const limit = isHaproxyRateLimitResponse(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
     return new QuorateError('rate-limited', `${who} rate-limited the request ${asked}${said}`, {
       hint: `quorate has already retried. Wait, or raise the ${limit}, and run the command again.`,
     });
@@ -53,7 +53,7 @@ export function toResponseError(who: string, asked: string, reply: ErrorResponse
       hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
     });
   }
-  if (status === 503 && errors.includes(EDGE_ERROR_TEXTS.noActiveNode)) {
+  if (status === 503 && errors.includes(HAPROXY_ERROR_TEXTS.noActiveNode)) {
     return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
       hint: "The peers are sealed, offline or in an election. Run quorate status against each peer's own HAProxy frontend.",
     });
@@ -71,6 +71,6 @@ export function toResponseError(who: string, asked: string, reply: ErrorResponse
 }
 
 /** Whether no engine or auth method is mounted at the request's path. */
-export function isNoRouteResponse({ status, errors }: ErrorResponse): boolean {
+export function isUnmountedPathResponse({ status, errors }: ErrorResponse): boolean {
   return status === 404 && errors.some((line) => line.includes('no handler for route'));
 }

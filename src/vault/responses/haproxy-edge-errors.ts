@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { VaultResponse } from '../cluster/peer.ts';
 
 /** The errors of HAProxy's `clients` frontend. Deployed proxies send these exact texts, so they must not change. */
-export const EDGE_ERROR_TEXTS = {
+export const HAPROXY_ERROR_TEXTS = {
   unlistedPath: 'the edge does not let this path through',
   ambiguousPath: 'this path is not written plainly',
   certificateLimit: 'too many requests with this certificate',
@@ -11,19 +11,19 @@ export const EDGE_ERROR_TEXTS = {
 } as const;
 
 /** Returns the error for a request that the `clients` frontend refused, or undefined for any other reply. */
-export function findEdgeRefusal(
+export function findHaproxyRejectionError(
   method: string,
   path: string,
   { status, errors }: VaultResponse,
 ): QuorateError | undefined {
   const [text] = errors;
   const refused = `the HAProxy frontend "clients" refused ${method} ${path}`;
-  if (status === 403 && text === EDGE_ERROR_TEXTS.unlistedPath) {
+  if (status === 403 && text === HAPROXY_ERROR_TEXTS.unlistedPath) {
     return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
       hint: 'In quorate.yaml, add the path to clients.paths under edge (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
     });
   }
-  if (status === 400 && text === EDGE_ERROR_TEXTS.ambiguousPath) {
+  if (status === 400 && text === HAPROXY_ERROR_TEXTS.ambiguousPath) {
     return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
       hint: "Use a path without a backslash, or connect to the active node's HAProxy frontend.",
     });
@@ -32,5 +32,5 @@ export function findEdgeRefusal(
 }
 
 /** Whether a rate limit of the `clients` frontend refused the request, rather than a server's quota. */
-export const isEdgeRateLimit = ({ errors: [text] }: Pick<VaultResponse, 'errors'>): boolean =>
-  text === EDGE_ERROR_TEXTS.certificateLimit || text === EDGE_ERROR_TEXTS.addressLimit;
+export const isHaproxyRateLimitResponse = ({ errors: [text] }: Pick<VaultResponse, 'errors'>): boolean =>
+  text === HAPROXY_ERROR_TEXTS.certificateLimit || text === HAPROXY_ERROR_TEXTS.addressLimit;

@@ -133,7 +133,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
 export const hasUniqueNames = (names: readonly string[]): boolean => new Set(names).size === names.length;
 
 /** Whether logins that share a mount share what is believed there. */
-export function hasConsistentAuthMounts(logins: readonly AuthRoleConfig[]): boolean {
+export function doRolesAgreeOnAuthMountConfig(logins: readonly AuthRoleConfig[]): boolean {
   const trusts = new Map<string, string>();
   return logins.every((one) => {
     const { mount, method } = one;

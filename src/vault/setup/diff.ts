@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { diffLines, matchesServerField, matchesServerValue } from '../../core/documents/diff.ts';
+import { diffLines, writtenFieldMatchesVault, writtenValueMatchesVault } from '../../core/documents/diff.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readPath } from '../api/commands.ts';
 import { toResponseError } from '../responses/errors.ts';
@@ -49,7 +49,7 @@ export async function diffResource(
     return { resource, state: 'new', lines };
   }
   if (kind === 'mount' || kind === 'foreign') {
-    if (Object.entries(data).every(([key, value]) => matchesServerValue(value, live[key]))) {
+    if (Object.entries(data).every(([key, value]) => writtenValueMatchesVault(value, live[key]))) {
       return { resource, state: 'same', lines: [] };
     }
     throw new QuorateError('preflight-failed', `the existing mount at ${path} has a different type or version`, {
@@ -72,8 +72,8 @@ function isSame(key: string, wanted: unknown, live: Live): boolean {
   const there = live[key];
   if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
   if (Array.isArray(wanted) && wanted.length === 0)
-    return there === undefined || there === null || matchesServerValue([], there) || isEmpty(there);
-  return matchesServerField(key, wanted, live);
+    return there === undefined || there === null || writtenValueMatchesVault([], there) || isEmpty(there);
+  return writtenFieldMatchesVault(key, wanted, live);
 }
 
 const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;

@@ -42,7 +42,7 @@ const SETUP_WRITABLE_PATH =
  * reads the logs nor may ask for such HMACs, cannot excuse a change with it.
  * @returns why nothing was written, where that is so. @throws QuorateError as files do.
  */
-export async function writeSetupChangeRecord(
+export async function writePlannedVaultChangeRecord(
   records: string,
   session: PeerSession,
   { command, paths }: Pick<Statement, 'command' | 'paths'>,
@@ -75,8 +75,8 @@ interface Setup extends Statement {
   readonly made: Map<string, Set<string>>;
 }
 
-/** The setups that `writeSetupChangeRecord` has left word of. */
-export class SetupChangeRecords {
+/** The setups that `writePlannedVaultChangeRecord` has left word of. */
+export class PlannedVaultChangeRecords {
   readonly #folder: string;
   /** Files never change once they are there. */
   readonly #read = new Set<string>();

@@ -1,19 +1,19 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { BackupConfig } from '../../config/wallet-backup.ts';
+import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { hashEpochStatementText } from '../shares/envelope.ts';
-import type { BackupReport, EpochState, Wallet } from '../shares/epochs.ts';
-import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
+import type { BackupReport, ShareEpochState, Wallet } from '../shares/epochs.ts';
+import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
 import { publishBackupReport } from '../shares/confirm-and-retire-epochs.ts';
 import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {
-  listEncryptedFiles,
+  listEncryptedBackupFiles,
   BACKUP_MANIFEST_FILE,
   PASSPHRASE_PIECES_FOLDER,
   readBackupFile,
@@ -26,7 +26,7 @@ import { COMBINE_PASSPHRASE_PIECES_SCRIPT, renderRestoreInstructions } from './r
 /** Where a node's backups go, and for whom. */
 export interface BackupPlan extends ShareBackupDependencies {
   /** Its `copies` are absolute paths. */
-  readonly config: BackupConfig;
+  readonly config: WalletBackupConfig;
   /** The node's own folder, whose loss the copies must outlive. */
   readonly home: string;
 }
@@ -51,7 +51,7 @@ type FoundBackup = { readonly folder: string } & ({ readonly backup: ShareBackup
 export async function ensureBackupCopies(
   wallet: Wallet,
   node: MpcNode,
-  epoch: EpochState,
+  epoch: ShareEpochState,
   plan: BackupPlan,
 ): Promise<{ readonly report: BackupReport; readonly copies: readonly BackupCopy[] }> {
   const failures: QuorateError[] = [];
@@ -108,8 +108,8 @@ export async function ensureBackupCopies(
 export async function findBackups(
   wallet: Wallet,
   node: string,
-  epoch: EpochState,
-  config: BackupConfig,
+  epoch: ShareEpochState,
+  config: WalletBackupConfig,
   parent: string,
 ): Promise<FoundBackup[]> {
   const names = await readdir(parent).catch((error: unknown) => {
@@ -121,7 +121,7 @@ export async function findBackups(
     try {
       const { backup, commit } = await readBackup(wallet, folder);
       const { header, madeFor } = backup.signed.manifest;
-      if (commit === epoch.commit && header.node === node && madeFor === hashBackupCustodians(config))
+      if (commit === epoch.commit && header.node === node && madeFor === hashBackupCustodianList(config))
         found.push({ folder, backup });
     } catch (error) {
       rethrowUnexpected(error);
@@ -138,7 +138,7 @@ async function readBackup(
   const signed = await readBackupManifest(folder);
   const { commit } = verifyBackupManifest(wallet, signed);
   const files = new Map<string, Uint8Array>();
-  for (const [file, hash] of listEncryptedFiles(signed.manifest)) {
+  for (const [file, hash] of listEncryptedBackupFiles(signed.manifest)) {
     files.set(file, await readBackupFile(folder, file, hash));
   }
   return { backup: { signed, files }, commit };

@@ -1,19 +1,19 @@
 import { randomFillSync } from 'node:crypto';
-import type { BackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
+import type { WalletBackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import type { OpenPgp, PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
-import type { EpochState, Wallet } from '../shares/epochs.ts';
+import type { ShareEpochState, Wallet } from '../shares/epochs.ts';
 import { withDecryptedShare } from '../shares/stored-share.ts';
-import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
+import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
 import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {
   BACKUP_FORMAT,
   type BackupManifest,
-  type ManifestCustodian,
+  type BackupManifestCustodian,
   parseBackupManifest,
   getPassphrasePiecePath,
   renderBackupManifest,
@@ -47,8 +47,8 @@ export interface ShareBackupDependencies {
 export async function createShareBackup(
   wallet: Wallet,
   node: MpcNode,
-  epoch: EpochState,
-  config: BackupConfig,
+  epoch: ShareEpochState,
+  config: WalletBackupConfig,
   tools: ShareBackupDependencies,
 ): Promise<ShareBackup> {
   const { openpgp } = tools;
@@ -62,7 +62,7 @@ export async function createShareBackup(
       shares: await openpgp.encryptWithPassphrase(own.salted, passphrase),
     }));
     const files = new Map([[BACKUP_SHARES_FILE, shares]]);
-    const custodians: ManifestCustodian[] = [];
+    const custodians: BackupManifestCustodian[] = [];
     for (const [at, piece] of pieces.entries()) {
       const { custodian, key } = keys[at] as (typeof keys)[number];
       const encrypted = new TextEncoder().encode(await piece.expose((bytes) => openpgp.encryptToKey(bytes, key)));
@@ -83,7 +83,7 @@ export async function createShareBackup(
       shares: sha256(shares),
       threshold: config.threshold,
       custodians,
-      madeFor: hashBackupCustodians(config),
+      madeFor: hashBackupCustodianList(config),
       statements: [...epoch.record],
     };
     (await decryptBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
@@ -104,7 +104,7 @@ export async function createShareBackup(
 
 /** @throws QuorateError `key-unusable` for a key that cannot be used, or is not the pinned one; `file-missing`. */
 async function loadCustodianKeys(
-  { custodians }: BackupConfig,
+  { custodians }: WalletBackupConfig,
   { openpgp, readKey }: ShareBackupDependencies,
 ): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PgpPublicKeyInfo }[]> {
   const options = { now: new Date(), minimumValidityDays: 0 };

@@ -1,10 +1,10 @@
-import { type BackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
+import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { QuorateError } from '../../core/errors.ts';
 
 /** @throws QuorateError `policy` when a person or a key serves the backups of two nodes. */
 export function assertSeparateCustodians(
   wallet: string,
-  nodes: Readonly<Record<string, { readonly backup?: BackupConfig | undefined }>>,
+  nodes: Readonly<Record<string, { readonly backup?: WalletBackupConfig | undefined }>>,
 ): void {
   const served = new Map<string, string>();
   for (const [node, { backup }] of Object.entries(nodes)) {

@@ -6,7 +6,7 @@ import { ignoreMissingFile, readFileWithLimit, replaceFile } from '../../core/fi
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { statementHashSchema } from '../shares/signed-node-statement.ts';
-import { normaliseTextFile, type ManifestCustodian, type SignedBackupManifest } from './manifest.ts';
+import { normaliseTextFile, type BackupManifestCustodian, type SignedBackupManifest } from './manifest.ts';
 
 /** A drill is a custodian's signed word that they decrypted their piece, and that it matched the manifest. */
 
@@ -26,7 +26,7 @@ const drillSchema = v.strictObject({
 export async function recordBackupDrill(
   folder: string,
   { hash }: SignedBackupManifest,
-  { name }: ManifestCustodian,
+  { name }: BackupManifestCustodian,
   sign: (request: { readonly namespace: string; readonly bytes: Uint8Array }) => Promise<Uint8Array>,
 ): Promise<string> {
   const time = new Date().toISOString();

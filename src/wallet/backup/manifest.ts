@@ -6,7 +6,7 @@ import { readFileWithLimit } from '../../core/files/files.ts';
 import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
 import { hashEpochStatementText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
 import {
-  type EpochState,
+  type ShareEpochState,
   isSignedByNode,
   publishedEpochStatementSchema,
   computeWalletState,
@@ -51,7 +51,7 @@ const manifestSchema = v.strictObject({
 });
 
 export type BackupManifest = v.InferOutput<typeof manifestSchema>;
-export type ManifestCustodian = BackupManifest['custodians'][number];
+export type BackupManifestCustodian = BackupManifest['custodians'][number];
 
 /** A manifest with its exact text. Its signature is not checked yet. */
 export interface SignedBackupManifest {
@@ -92,7 +92,10 @@ export async function readBackupManifest(folder: string): Promise<SignedBackupMa
  * @returns the epoch as the manifest's statements describe it.
  * @throws QuorateError `backup-invalid`.
  */
-export function verifyBackupManifest(wallet: Wallet, { manifest, text, signature }: SignedBackupManifest): EpochState {
+export function verifyBackupManifest(
+  wallet: Wallet,
+  { manifest, text, signature }: SignedBackupManifest,
+): ShareEpochState {
   const { wallet: name, node, epoch, hash } = manifest.header;
   if (name !== wallet.name)
     throw invalidBackupError(`this backup belongs to the wallet ${name}`, 'Use the backup of this wallet.');
@@ -122,7 +125,10 @@ export async function readBackupFile(folder: string, file: string, hash?: string
 }
 
 /** The path and the hash of each encrypted file of a backup. */
-export function listEncryptedFiles({ shares, custodians }: BackupManifest): readonly (readonly [string, string])[] {
+export function listEncryptedBackupFiles({
+  shares,
+  custodians,
+}: BackupManifest): readonly (readonly [string, string])[] {
   return [
     [BACKUP_SHARES_FILE, shares],
     ...custodians.map(({ name, encrypted }) => [getPassphrasePiecePath(name), encrypted] as const),
@@ -132,7 +138,7 @@ export function listEncryptedFiles({ shares, custodians }: BackupManifest): read
 /** The problems of the encrypted files in a backup's folder, one message for each. */
 export async function findCorruptBackupFiles(folder: string, { manifest }: SignedBackupManifest): Promise<string[]> {
   const problems: string[] = [];
-  for (const [file, hash] of listEncryptedFiles(manifest)) {
+  for (const [file, hash] of listEncryptedBackupFiles(manifest)) {
     await readBackupFile(folder, file, hash).catch((error: unknown) => {
       rethrowUnexpected(error);
       problems.push(error.message);

@@ -6,7 +6,12 @@ import type { Secret } from '../../core/secret.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { tryConvertToUtf8, trimWhitespaceBytes } from '../../core/text-encoding.ts';
 import { assertShareMatchesHeaderHash, sha256 } from '../shares/envelope.ts';
-import { invalidBackupError, type BackupManifest, type ManifestCustodian, BACKUP_SHARES_FILE } from './manifest.ts';
+import {
+  invalidBackupError,
+  type BackupManifest,
+  type BackupManifestCustodian,
+  BACKUP_SHARES_FILE,
+} from './manifest.ts';
 
 /*
  * A backup's passphrase is 32 random bytes in hexadecimal. A piece is one Shamir share of these bytes, as a line of 66
@@ -37,7 +42,7 @@ function decodePiece(piece: Secret): Uint8Array | undefined {
 }
 
 /** @throws QuorateError `share-owner` for a name that the manifest does not have. */
-export function findBackupCustodian({ custodians }: BackupManifest, name: string): ManifestCustodian {
+export function findBackupCustodian({ custodians }: BackupManifest, name: string): BackupManifestCustodian {
   const found = custodians.find(
     (one) => slugifyCustodianName(one.name) === slugifyCustodianName(name.normalize('NFC')),
   );
@@ -56,7 +61,7 @@ export function identifyPassphrasePieceOwner(
   manifest: BackupManifest,
   piece: Secret,
   expected?: string,
-): { readonly custodian: ManifestCustodian; readonly x: string } {
+): { readonly custodian: BackupManifestCustodian; readonly x: string } {
   const whose = expected === undefined ? 'this' : `${expected}'s input`;
   const bytes = decodePiece(piece);
   if (bytes === undefined) {

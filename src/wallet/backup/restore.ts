@@ -5,22 +5,22 @@ import {
   SHARE_ENVELOPE_FORMAT,
   stripShareSalt,
 } from '../shares/envelope.ts';
-import { type EpochState, computeWalletState, type Wallet } from '../shares/epochs.ts';
+import { type ShareEpochState, computeWalletState, type Wallet } from '../shares/epochs.ts';
 import {
   readCommittedEpoch,
-  nodeEpochConflictError,
+  shareRefreshConflictError,
   saveCommittedEpoch,
   requireNodeState,
 } from '../shares/node-state.ts';
 import {
   findCommittedShareHeader,
   findShareLossError,
-  publishEpochAcknowledgement,
+  publishShareAcknowledgement,
   readVerifiedShareHeader,
   reportShareLostOrRestored,
 } from '../shares/stored-share.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { buildShareForEpochRevert, stageShare } from '../shares/stage-new-share.ts';
+import { buildShareForRollback, stageShare } from '../shares/stage-new-share.ts';
 import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {
   invalidBackupError,
@@ -77,7 +77,7 @@ export async function checkBackupRestorable(
   return { committed, isInStore, isPresent: again !== undefined && (await canRead(wallet, node, again)) };
 }
 
-async function canRead(wallet: Wallet, node: MpcNode, epoch: EpochState): Promise<boolean> {
+async function canRead(wallet: Wallet, node: MpcNode, epoch: ShareEpochState): Promise<boolean> {
   return (await findShareLossError(wallet, node, epoch)) === undefined;
 }
 
@@ -100,7 +100,7 @@ export function restoreShare(
     await node.store.publish(statements);
     const { current } = await readCommittedEpoch(wallet, node);
     if (findCommittedShareHeader(wallet, current, node.name)?.hash !== header.hash) {
-      throw nodeEpochConflictError(
+      throw shareRefreshConflictError(
         wallet,
         header.epoch,
         `the backup is not from the committed key share epoch (${current.epoch})`,
@@ -116,7 +116,7 @@ export function restoreShare(
     }
     await saveCommittedEpoch(wallet, node, current);
     await reportShareLostOrRestored(wallet, node, current, true);
-    await publishEpochAcknowledgement(wallet, node, current);
+    await publishShareAcknowledgement(wallet, node, current);
   });
 }
 
@@ -131,5 +131,5 @@ export async function stageShareFromBackup(
   salted: Uint8Array,
 ): Promise<number> {
   assertShareMatchesHeaderHash(salted, header);
-  return (await stageShare(wallet, node, buildShareForEpochRevert({ header, share: stripShareSalt(salted) }))).epoch;
+  return (await stageShare(wallet, node, buildShareForRollback({ header, share: stripShareSalt(salted) }))).epoch;
 }

@@ -14,7 +14,7 @@ type Headers = readonly Omit<ShareHeader, 'hash'>[];
  * Runs a wallet's verifier on an epoch's public data, and on a node's share where one is given.
  * @throws QuorateError `commitment-mismatch` when it refuses; `program-missing`, `program-failed`.
  */
-export async function runShareVerifier(
+export async function verifyShareWithExternalProgram(
   context: CommandContext,
   program: string,
   headers: Headers,
@@ -66,10 +66,14 @@ export async function runShareVerifier(
   );
 }
 
-/** As `runShareVerifier` without a share. Such a verifier has never had to be installed on every machine. */
-export async function runCommitmentVerifier(context: CommandContext, program: string, headers: Headers): Promise<void> {
+/** As `verifyShareWithExternalProgram` without a share. Such a verifier has never had to be installed on every machine. */
+export async function verifyCommitmentWithExternalProgram(
+  context: CommandContext,
+  program: string,
+  headers: Headers,
+): Promise<void> {
   try {
-    await runShareVerifier(context, program, headers);
+    await verifyShareWithExternalProgram(context, program, headers);
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
     context.output.warn(
@@ -79,9 +83,11 @@ export async function runCommitmentVerifier(context: CommandContext, program: st
 }
 
 /** The wallet's verifier as a node runs it; undefined where the wallet has none. */
-export function createShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
+export function createExternalShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
   if (verifier === undefined) return undefined;
   const { program, readsShare } = verifier;
   return (headers, own) =>
-    readsShare ? runShareVerifier(context, program, headers, own) : runCommitmentVerifier(context, program, headers);
+    readsShare
+      ? verifyShareWithExternalProgram(context, program, headers, own)
+      : verifyCommitmentWithExternalProgram(context, program, headers);
 }

@@ -4,9 +4,9 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { createFileAtomically, readTextFile } from '../../core/files/files.ts';
 import type { HsmToken } from '../../hsm/pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
 import type { hsmTokenOptions } from '../../hsm/cli/open-session.ts';
-import type { PinOptionValues } from '../../hsm/cli/pin-options.ts';
+import type { HsmPinOptionValues } from '../../hsm/cli/pin-options.ts';
 
 /** Which token holds the keys of a node, in its folder; no secret. */
 const schema = v.strictObject({
@@ -59,11 +59,15 @@ export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promi
 export async function openNodeHsmSession(
   context: CommandContext,
   choice: HsmTokenOptionValues,
-  pin: PinOptionValues,
-): Promise<{ readonly session: IsolatedPkcs11Session; readonly token: NodeHsmToken; readonly close: () => void }> {
+  pin: HsmPinOptionValues,
+): Promise<{ readonly session: OutOfProcessPkcs11Session; readonly token: NodeHsmToken; readonly close: () => void }> {
   const { withHsmSession } = await import('../../hsm/cli/open-session.ts');
   return new Promise((resolve, reject) => {
-    const use = (session: IsolatedPkcs11Session, { path }: { readonly path: string }, found: HsmToken): Promise<void> =>
+    const use = (
+      session: OutOfProcessPkcs11Session,
+      { path }: { readonly path: string },
+      found: HsmToken,
+    ): Promise<void> =>
       new Promise((close) => {
         resolve({ session, token: { module: path, serial: found.serial, label: found.label }, close });
       });
@@ -71,7 +75,7 @@ export async function openNodeHsmSession(
   });
 }
 
-function resolvePinSource({ env }: CommandContext, pin: PinOptionValues): PinOptionValues {
+function resolvePinSource({ env }: CommandContext, pin: HsmPinOptionValues): HsmPinOptionValues {
   const named = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
   if (named) return pin;
   const file = env['QUORATE_PIN_FILE'];

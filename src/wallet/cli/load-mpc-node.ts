@@ -1,19 +1,19 @@
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
-import type { BackupConfig } from '../../config/wallet-backup.ts';
+import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { BackupPlan, BackupCopy } from '../backup/copies.ts';
 import { assertSeparateCustodians } from '../backup/custodians.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { createShareVerifier } from './external-share-verifier.ts';
+import { createExternalShareVerifier } from './external-share-verifier.ts';
 import {
-  resolveNodeHome,
-  type ResolvedWallet,
+  resolveMpcNodeHomeFolder,
+  type WalletWithConfig,
   resolveNodeName,
   nodeOptions,
-  type NodeOptionValues,
+  type MpcNodeOptionValues,
   openNodeKeys,
   type OpenedNodeKeys,
   connectToNodeKvStore,
@@ -30,8 +30,8 @@ export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
  */
 export async function loadMpcNodeAndLogIn(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<MpcNode> {
   return (await loadMpcNodeWithDeferredLogin(context, known, values, options))();
@@ -40,8 +40,8 @@ export async function loadMpcNodeAndLogIn(
 /** As `loadMpcNodeAndLogIn`, but the login waits for the call of the result: its token may not outlast a long input. */
 export async function loadMpcNodeWithDeferredLogin(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<() => Promise<MpcNode>> {
   getShareLocation(known, resolveNodeName(context, values.node));
@@ -52,8 +52,8 @@ export async function loadMpcNodeWithDeferredLogin(
 
 async function connectNode(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   keys: OpenedNodeKeys,
 ): Promise<MpcNode> {
   const node = await connectToNodeKvStore(context, known, keys);
@@ -68,7 +68,10 @@ async function connectNode(
   const hasFolders = (known.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
   return {
     ...node,
-    ...omitUndefined({ verify: createShareVerifier(context, known.wallet), backUp: hasFolders ? backUp : undefined }),
+    ...omitUndefined({
+      verify: createExternalShareVerifier(context, known.wallet),
+      backUp: hasFolders ? backUp : undefined,
+    }),
   };
 }
 
@@ -78,10 +81,10 @@ async function connectNode(
  */
 export async function loadBackupPlan(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   node: string,
-  values: Pick<NodeOptionValues, 'home'>,
-  moreCopies: BackupConfig['copies'] = [],
+  values: Pick<MpcNodeOptionValues, 'home'>,
+  moreCopies: WalletBackupConfig['copies'] = [],
 ): Promise<BackupPlan> {
   const config = known.config?.nodes[node]?.backup;
   if (known.config === undefined || config === undefined) {
@@ -94,7 +97,7 @@ export async function loadBackupPlan(
   const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
   return {
     config: { ...config, copies: [...new Map(all.map((copy) => [copy.folder, copy])).values()] },
-    home: resolveNodeHome(context, values.home),
+    home: resolveMpcNodeHomeFolder(context, values.home),
     openpgp: await context.openpgp(),
     readKey: (file) => readFileWithLimit(resolve(base, file)),
   };

@@ -6,7 +6,7 @@ import type { OptionValues } from '../../cli/command.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { pinOptions } from '../../hsm/cli/pin-options.ts';
+import { hsmPinOptions } from '../../hsm/cli/pin-options.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { Wallet } from '../shares/epochs.ts';
@@ -15,7 +15,7 @@ import { createUnavailableSigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 
 /** A wallet as quorate.yaml describes it, and as its statements are checked against it. */
-export interface ResolvedWallet {
+export interface WalletWithConfig {
   readonly wallet: Wallet;
   /** Where the nodes keep their shares: those of them that are known. */
   readonly places: ReadonlyMap<string, ShareLocation>;
@@ -49,7 +49,7 @@ export const walletOptions = {
 
 export const nodeOptions = {
   node: { value: 'NAME', description: "name of this machine's MPC node (QUORATE_NODE_NAME)" },
-  ...pinOptions,
+  ...hsmPinOptions,
   home: {
     value: 'DIR',
     description: "folder with the MPC node's keys and state (QUORATE_NODE_HOME; default: /var/lib/quorate)",
@@ -59,7 +59,7 @@ export const nodeOptions = {
 const DEFAULT_NODE_HOME = '/var/lib/quorate';
 
 /** A wallet, and the part of quorate.yaml that describes it. */
-export interface ConfiguredWallet extends ResolvedWallet {
+export interface ConfiguredWallet extends WalletWithConfig {
   readonly config: WalletConfig;
 }
 
@@ -82,7 +82,7 @@ export async function loadConfiguredWallet(
   }
   const clusters = config?.clusters ?? {};
   const accepted = found['accept-shared-root'] || values['accept-shared-root'] === true;
-  const sharedBy: ResolvedWallet['sharedBy'] = (ids) => {
+  const sharedBy: WalletWithConfig['sharedBy'] = (ids) => {
     const shared = findSharedClusters(found, clusters, ids);
     assertSeparateClusters(name, shared, accepted);
     return shared;
@@ -102,12 +102,12 @@ export async function loadConfiguredWallet(
   return { wallet: buildWalletFromConfig(name, found), places, tlsRoots, config: found, sharedBy };
 }
 
-export function resolveNodeHome(context: CommandContext, home: string | undefined): string {
+export function resolveMpcNodeHomeFolder(context: CommandContext, home: string | undefined): string {
   return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? DEFAULT_NODE_HOME);
 }
 
 /** Where a node of the wallet keeps its share. @throws QuorateError `usage` (no such node). */
-export function getShareLocation({ wallet, places }: ResolvedWallet, node: string): ShareLocation {
+export function getShareLocation({ wallet, places }: WalletWithConfig, node: string): ShareLocation {
   const place = places.get(node);
   if (place !== undefined) return place;
   throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
@@ -142,7 +142,7 @@ export function resolveNodeName(context: CommandContext, node: string | undefine
 }
 
 /** What says which node this machine is, and how its token is opened. */
-export type NodeOptionValues = OptionValues<typeof nodeOptions>;
+export type MpcNodeOptionValues = OptionValues<typeof nodeOptions>;
 
 /** This machine, as a node of a wallet that has not logged in yet. */
 export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
@@ -157,12 +157,12 @@ export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
  */
 export async function openNodeKeys(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   { reading = false } = {},
 ): Promise<OpenedNodeKeys> {
   const name = resolveNodeName(context, values.node);
-  const home = resolveNodeHome(context, values.home);
+  const home = resolveMpcNodeHomeFolder(context, values.home);
   const { openFileNodeKeys, openNodeStateFile } = await import('../shares/node-key-files.ts');
   const token = await readNodeHsmToken(home);
   const held =
@@ -210,7 +210,7 @@ function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home:
  */
 export async function connectToNodeKvStore(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   { name, state, keys }: OpenedNodeKeys,
 ): Promise<MpcNode> {
   for (const line of formatSharedClusterWarnings(known.sharedBy())) context.output.warn(line);
@@ -231,8 +231,8 @@ export async function connectToNodeKvStore(
     },
   );
   if (pinned !== undefined) assertNodeClusterId(name, pinned, await fetchSessionClusterId(context, session));
-  const { createKvNodeStore } = await loading;
-  return { name, state, keys, store: createKvNodeStore(session, mount, known.wallet, context.signal) };
+  const { createKvShareStore } = await loading;
+  return { name, state, keys, store: createKvShareStore(session, mount, known.wallet, context.signal) };
 }
 
 type Clusters = Readonly<Record<string, ClusterConfig>>;

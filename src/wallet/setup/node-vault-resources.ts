@@ -1,4 +1,9 @@
-import { resolveAppRoleId, type NodeAuth, resolveNodeAuth, type NodeRoleConfig } from '../../config/wallets.ts';
+import {
+  resolveMpcNodeAppRoleId,
+  type MpcNodeAuthSettings,
+  resolveMpcNodeAuth,
+  type MpcNodeAuthRoleConfig,
+} from '../../config/wallets.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
@@ -15,9 +20,9 @@ import {
 interface SetupNode {
   readonly mount: string;
   readonly network: readonly string[];
-  readonly role?: NodeRoleConfig | undefined;
+  readonly role?: MpcNodeAuthRoleConfig | undefined;
   /** How it logs in: `mount`, `role` and `role-id` are taken from there where the role does not name them. */
-  readonly auth?: NodeAuth | undefined;
+  readonly auth?: MpcNodeAuthSettings | undefined;
 }
 
 /**
@@ -31,7 +36,7 @@ const MAX_KV_VERSIONS = 32;
  * @param certificate the PEM that the role's `certificate` names.
  * @throws QuorateError `policy` when the role and the login of a node do not fit.
  */
-export function buildNodeResources(
+export function buildMpcNodeVaultResources(
   wallet: string,
   node: string,
   described: SetupNode,
@@ -54,17 +59,17 @@ export function buildNodeResources(
 }
 
 /** Returns the role that the setup creates for a node; undefined if the node's role is managed by hand. */
-export function getManagedNodeRole(
+export function getManagedMpcNodeAuthRole(
   wallet: string,
   node: string,
   { role: given, auth }: SetupNode,
-): { readonly role: NodeRoleConfig; readonly mount: string; readonly path: string } | undefined {
-  const role: NodeRoleConfig | undefined =
+): { readonly role: MpcNodeAuthRoleConfig; readonly mount: string; readonly path: string } | undefined {
+  const role: MpcNodeAuthRoleConfig | undefined =
     given ??
     (auth?.method === 'approle'
       ? { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 1, 'secret-id-ttl': '24h' }
       : undefined);
-  const login = resolveNodeAuth(wallet, node, { role, auth });
+  const login = resolveMpcNodeAuth(wallet, node, { role, auth });
   if (role === undefined || login === undefined) return undefined;
   const { mount, role: name } = login;
   return { role, mount, path: getAuthRolePath({ method: role.method, mount, name }) };
@@ -88,7 +93,7 @@ function roleResources(
   described: SetupNode,
   certificate: string | undefined,
 ): readonly VaultResource[] {
-  const managed = getManagedNodeRole(wallet, node, described);
+  const managed = getManagedMpcNodeAuthRole(wallet, node, described);
   if (managed === undefined) return [];
   const { role, mount, path } = managed;
   const { auth, network } = described;
@@ -119,13 +124,13 @@ function roleResources(
       ...buildRoleBindings(role, network, certificate),
     }),
     ...(role.method === 'approle'
-      ? [createVaultResource(`${path}/role-id`, { role_id: resolveAppRoleId(wallet, node, auth) })]
+      ? [createVaultResource(`${path}/role-id`, { role_id: resolveMpcNodeAppRoleId(wallet, node, auth) })]
       : []),
   ];
 }
 
 function buildRoleBindings(
-  role: NodeRoleConfig,
+  role: MpcNodeAuthRoleConfig,
   network: readonly string[],
   certificate: string | undefined,
 ): Readonly<Record<string, unknown>> {

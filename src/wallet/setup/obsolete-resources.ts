@@ -12,7 +12,7 @@ import {
   readAuthRoles,
 } from '../../vault/setup/stale-resources.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
-import { hasGeneratedRoleSettings, getManagedNodeRole } from './node-vault-resources.ts';
+import { hasGeneratedRoleSettings, getManagedMpcNodeAuthRole } from './node-vault-resources.ts';
 import {
   identifyWalletPolicy,
   getNodePolicyName,
@@ -24,7 +24,7 @@ import {
 type NodeConfig = WalletConfig['nodes'][string];
 
 /** A node, and an administrator's session in the node's namespace. */
-export interface NodeAdminSession {
+export interface MpcNodeVaultAdminSession {
   readonly node: string;
   readonly config: NodeConfig;
   readonly session: PeerSession;
@@ -35,7 +35,7 @@ export interface NodeAdminSession {
 interface Namespace {
   readonly mounts: AuthMounts;
   /** The selected nodes that are in this namespace. */
-  readonly nodes: readonly [NodeAdminSession, ...NodeAdminSession[]];
+  readonly nodes: readonly [MpcNodeVaultAdminSession, ...MpcNodeVaultAdminSession[]];
   /** The names of the nodes that are known to be in another namespace or cluster. */
   readonly elsewhere: readonly string[];
 }
@@ -55,7 +55,7 @@ const ROLE_METHODS = ['approle', 'cert', 'jwt', 'kubernetes'] as const;
  * Every namespace has a token mount with a unique accessor.
  */
 export function groupNodesByNamespace(
-  nodes: readonly (NodeAdminSession & { readonly mounts: AuthMounts })[],
+  nodes: readonly (MpcNodeVaultAdminSession & { readonly mounts: AuthMounts })[],
 ): Namespace[] {
   const groups = Map.groupBy(nodes, ({ clusterId, mounts }) =>
     JSON.stringify([clusterId, mounts['token/']?.['accessor']]),
@@ -129,7 +129,7 @@ export async function findObsoleteNodeResources(
 interface WalletPolicy {
   readonly name: string;
   /** The node whose policy this is; undefined if the node is no longer in this namespace. */
-  readonly owner: NodeAdminSession | undefined;
+  readonly owner: MpcNodeVaultAdminSession | undefined;
   /** False for an obsolete policy whose text a setup did not write. */
   readonly isGenerated: boolean;
 }
@@ -176,13 +176,13 @@ async function readWalletPolicies(
  * Collects the roles that the setup of any wallet manages in the namespace. Each wallet's setup compares its own roles, so
  * the search skips them all: its number of requests does not grow with the number of wallets.
  */
-function managedRolePaths(wallets: Config['wallets'], nodes: readonly NodeAdminSession[]): Set<string> {
+function managedRolePaths(wallets: Config['wallets'], nodes: readonly MpcNodeVaultAdminSession[]): Set<string> {
   const isHere = ({ cluster, namespace }: NodeConfig): boolean =>
     nodes.some(({ config }) => config.cluster === cluster && config.namespace === namespace);
   return new Set(
     Object.entries(wallets).flatMap(([wallet, config]) =>
       Object.entries(config.nodes).flatMap(([node, one]) =>
-        isHere(one) ? (getManagedNodeRole(wallet, node, one)?.path ?? []) : [],
+        isHere(one) ? (getManagedMpcNodeAuthRole(wallet, node, one)?.path ?? []) : [],
       ),
     ),
   );

@@ -8,8 +8,8 @@ import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import { getManagedNodeRole } from './node-vault-resources.ts';
-import type { NodeAdminSession } from './obsolete-resources.ts';
+import { getManagedMpcNodeAuthRole } from './node-vault-resources.ts';
+import type { MpcNodeVaultAdminSession } from './obsolete-resources.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {
@@ -28,11 +28,11 @@ export interface SecretIdFile {
 export async function planSecretIdFiles(
   wallet: string,
   { nodes }: WalletConfig,
-  selected: readonly NodeAdminSession[],
+  selected: readonly MpcNodeVaultAdminSession[],
   folder: string,
 ): Promise<SecretIdFile[]> {
   const appRoles = Object.entries(nodes).flatMap(([node, config]) => {
-    const managed = getManagedNodeRole(wallet, node, config);
+    const managed = getManagedMpcNodeAuthRole(wallet, node, config);
     if (managed?.role.method !== 'approle') return [];
     const configured = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
     return [{ node, rolePath: managed.path, name: basename(configured ?? `${node}.secret-id`) }];

@@ -1,31 +1,36 @@
 import { QuorateError } from '../../core/errors.ts';
 import { isVerifiableScheme, verifyShareCommitment } from './feldman-commitment.ts';
 import {
-  computeEpochChallenge,
+  computeTestSignatureChallenge,
   isRevertInProgress,
-  listNodesKeepingPreviousEpoch,
+  listNodesKeepingPreviousShare,
   listNodesWithLostShare,
   listNodesWithoutBackup,
-  publishEpochConfirmation,
+  publishRefreshConfirmation,
   listUnconfirmedNodes,
 } from './epoch-confirmation-checks.ts';
 import { hashEpochStatementText, type ShareHeader } from './envelope.ts';
 import {
   SHARE_BACKED_UP_STATEMENT_FORMAT,
   type BackupReport,
-  type EpochState,
-  type ConfirmationEvidence,
+  type ShareEpochState,
+  type RefreshConfirmationEvidence,
   EPOCH_RETIRED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
   readCommittedEpoch,
-  nodeEpochConflictError,
+  shareRefreshConflictError,
   signAndPublishEpochStatement,
   requireNodeState,
 } from './node-state.ts';
-import { destroyEpochShare, listStoredEpochs, readVerifiedShareHeader, withDecryptedShare } from './stored-share.ts';
+import {
+  destroyShareVersion,
+  listStoredShareVersions,
+  readVerifiedShareHeader,
+  withDecryptedShare,
+} from './stored-share.ts';
 import type { MpcNode } from './node-interfaces.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
@@ -33,7 +38,7 @@ import { isSamePublicKey } from './wallet-public-key-check.ts';
 /** Evidence that a person brings: a test signature in hexadecimal, or the decision to go on without any. */
 export type TestSignatureOrManualConfirmation =
   | { readonly signature: string }
-  | Extract<ConfirmationEvidence, { type: 'decision' }>;
+  | Extract<RefreshConfirmationEvidence, { type: 'decision' }>;
 
 /**
  * Confirms the committed epoch for this node.
@@ -45,11 +50,11 @@ export function confirmEpoch(
   node: MpcNode,
   offered: TestSignatureOrManualConfirmation,
   epoch?: number,
-): Promise<{ readonly epoch: number; readonly evidence: ConfirmationEvidence }> {
+): Promise<{ readonly epoch: number; readonly evidence: RefreshConfirmationEvidence }> {
   return node.state.exclusively(async () => {
     const { current } = await readCommittedEpoch(wallet, node);
     if (epoch !== undefined && epoch !== current.epoch) {
-      throw nodeEpochConflictError(
+      throw shareRefreshConflictError(
         wallet,
         epoch,
         `cannot confirm this key share epoch, because the committed epoch is ${current.epoch}`,
@@ -67,7 +72,7 @@ export function confirmEpoch(
       );
     }
     await readVerifiedShareHeader(wallet, node, current);
-    await publishEpochConfirmation(wallet, node, current, evidence);
+    await publishRefreshConfirmation(wallet, node, current, evidence);
     return { epoch: current.epoch, evidence };
   });
 }
@@ -77,14 +82,14 @@ export async function confirmEpochAutomatically(
   wallet: Wallet,
   node: MpcNode,
   view: WalletState,
-  current: EpochState,
+  current: ShareEpochState,
 ): Promise<boolean> {
   if (!listUnconfirmedNodes(wallet, view, current).includes(node.name)) return false;
   if (listNodesWithoutBackup(wallet, current).length > 0) return false;
   const type = await verifyStoredShare(wallet, node, current);
   if (type === undefined) return false;
   await readVerifiedShareHeader(wallet, node, current);
-  await publishEpochConfirmation(wallet, node, current, { type });
+  await publishRefreshConfirmation(wallet, node, current, { type });
   return true;
 }
 
@@ -96,7 +101,7 @@ export async function confirmEpochAutomatically(
 export function verifyStoredShare(
   wallet: Wallet,
   node: MpcNode,
-  epoch: EpochState,
+  epoch: ShareEpochState,
 ): Promise<'commitment' | 'verifier' | undefined> {
   return withDecryptedShare(wallet, node, epoch, async ({ header, share }) => {
     if ((await verifyShareCommitment(header, share)) === 'checked') return 'commitment';
@@ -112,13 +117,13 @@ export function verifyStoredShare(
 async function checkSignature(
   wallet: Wallet,
   node: MpcNode,
-  current: EpochState,
+  current: ShareEpochState,
   signature: string,
-): Promise<ConfirmationEvidence> {
+): Promise<RefreshConfirmationEvidence> {
   const header = await readVerifiedShareHeader(wallet, node, current);
   const key = await findWalletKey(wallet, node, header);
   const { findValidSignatureAlgorithm } = await import('./test-signature.ts');
-  const algorithm = findValidSignatureAlgorithm(signature, computeEpochChallenge(current), key);
+  const algorithm = findValidSignatureAlgorithm(signature, computeTestSignatureChallenge(current), key);
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
@@ -180,19 +185,19 @@ export async function retireEarlierEpochs(
   wallet: Wallet,
   node: MpcNode,
   view: WalletState,
-  current: EpochState,
+  current: ShareEpochState,
 ): Promise<boolean> {
   const { previous } = current;
   if (previous === 0 || isRevertInProgress(view) || listNodesWithLostShare(wallet, current).length > 0) return false;
   if (listUnconfirmedNodes(wallet, view, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0)
     return false;
   // A restored disk or store can have brought back an epoch that was retired.
-  const older = (await listStoredEpochs(node)).filter((epoch) => epoch < current.epoch);
-  if (older.length === 0 && !listNodesKeepingPreviousEpoch(wallet, view, current).includes(node.name)) return false;
+  const older = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
+  if (older.length === 0 && !listNodesKeepingPreviousShare(wallet, view, current).includes(node.name)) return false;
   // The statements may be old. The backup and the share are read once more, the share last.
   if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
-  for (const epoch of older) await destroyEpochShare(node, epoch);
+  for (const epoch of older) await destroyShareVersion(node, epoch);
   await signAndPublishEpochStatement(
     node,
     'retired',

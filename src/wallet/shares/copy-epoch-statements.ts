@@ -3,7 +3,7 @@ import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './mer
 import type { NodeShareStore } from './node-interfaces.ts';
 
 /** One node's store, as an operator reaches it; the fault where it cannot be reached. */
-export interface NodeStoreConnection {
+export interface MpcNodeKvStoreConnection {
   readonly node: string;
   readonly store?: Pick<NodeShareStore, 'statements' | 'publish' | 'envelopes'>;
   readonly fault?: Error;
@@ -22,7 +22,7 @@ export interface CollectedEpochStatements {
 /** Reads all stores. Nothing secret is in them. */
 export async function collectEpochStatements(
   wallet: Wallet,
-  reached: readonly NodeStoreConnection[],
+  reached: readonly MpcNodeKvStoreConnection[],
 ): Promise<CollectedEpochStatements> {
   const faults = new Map<string, Error>();
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
@@ -66,17 +66,17 @@ export function selectEpochStatementsToCopy(
 }
 
 /** The signs of trouble that only the single stores show, and not their union. */
-export interface NodeStoreAnomalies {
+export interface NodeKvStoreAnomalies {
   /** The nodes whose own store lacks their acknowledgement of the committed epoch, which another store has. */
   readonly rolledBack: readonly string[];
   /** The nodes in whose name a store has statements that no pinned key has signed. */
   readonly unknownSigners: readonly string[];
 }
 
-export function findStoreAnomalies(
+export function findKvStoreAnomalies(
   wallet: Wallet,
   { statements, lists }: Pick<CollectedEpochStatements, 'statements' | 'lists'>,
-): NodeStoreAnomalies {
+): NodeKvStoreAnomalies {
   const { epochs, committed } = computeWalletState(wallet, statements);
   const isOwnAcknowledgement = (node: string) => (one: PublishedEpochStatement) =>
     one.kind === 'acknowledged' && one.node === node && getVerifiedStatementEpoch(wallet, one) === committed;
@@ -99,7 +99,7 @@ export function findStoreAnomalies(
  */
 export async function copyEpochStatementsBetweenStores(
   wallet: Wallet,
-  reached: readonly NodeStoreConnection[],
+  reached: readonly MpcNodeKvStoreConnection[],
   check?: (statements: readonly PublishedEpochStatement[]) => Promise<void>,
 ): Promise<CollectedEpochStatements & { readonly carried: number }> {
   const gathered = await collectEpochStatements(wallet, reached);

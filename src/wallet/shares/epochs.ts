@@ -71,7 +71,7 @@ const evidenceSchema = v.variant('type', [
   }),
   manualConfirmationSchema,
 ]);
-export type ConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
+export type RefreshConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
 
 /** "I have this evidence, all backups are reported, and I have read my share again since." */
 export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
@@ -162,7 +162,7 @@ export function isSignedByNode(wallet: Wallet, format: string, signed: SignedNod
   );
 }
 
-export interface EpochState {
+export interface ShareEpochState {
   readonly epoch: number;
   readonly staged: ReadonlyMap<string, { readonly header: ShareHeader; readonly envelope: string }>;
   /** The commit records that each node signed, as texts. An honest node signs one. */
@@ -170,7 +170,7 @@ export interface EpochState {
   readonly abandoned: ReadonlySet<string>;
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
-  readonly confirmed: ReadonlyMap<string, ConfirmationEvidence>;
+  readonly confirmed: ReadonlyMap<string, RefreshConfirmationEvidence>;
   readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
   /** Each node's last report on whether it can read its share; most nodes never need to make one. */
   readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
@@ -188,7 +188,7 @@ export interface EpochState {
 }
 
 export interface WalletState {
-  readonly epochs: ReadonlyMap<number, EpochState>;
+  readonly epochs: ReadonlyMap<number, ShareEpochState>;
   /** The last epoch with a commit record; 0 when there is none. */
   readonly committed: number;
   /** How many statements were signed by nobody who is pinned, or are of another wallet. */
@@ -226,17 +226,17 @@ function evaluate(wallet: Wallet, statements: readonly PublishedEpochStatement[]
 }
 
 /** Whether every node holds the commit record. */
-export function isAcknowledgedByAllNodes(wallet: Wallet, epoch: EpochState): boolean {
+export function isAcknowledgedByAllNodes(wallet: Wallet, epoch: ShareEpochState): boolean {
   return [...wallet.nodes.keys()].every((name) => epoch.acknowledged.has(name));
 }
 
 /** Whether a node has reported that it cannot read its share of the epoch. */
-export function isShareLost({ readable }: EpochState, node: string): boolean {
+export function isShareLost({ readable }: ShareEpochState, node: string): boolean {
   return readable.get(node)?.readable === false;
 }
 
 /** Whether no honest node signs the epoch's commit record any more: a node abandoned it, or contradicted itself. */
-export function isEpochUncommittable({ commit, abandoned, contradicted }: EpochState): boolean {
+export function isRefreshAbandonedOrContradicted({ commit, abandoned, contradicted }: ShareEpochState): boolean {
   return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
 }
 
@@ -252,7 +252,7 @@ export function serialiseCommonShareFields({
   return JSON.stringify([previous, scheme, threshold, commitment, run, from]);
 }
 
-export function createEmptyEpochState(epoch: number): EpochState {
+export function createEmptyShareEpochState(epoch: number): ShareEpochState {
   return newDraft(epoch);
 }
 
@@ -264,7 +264,7 @@ export function createEmptyEpochState(epoch: number): EpochState {
  */
 export function buildCommitRecord(
   wallet: Wallet,
-  view: EpochState,
+  view: ShareEpochState,
 ): v.InferOutput<typeof EPOCH_COMMIT_STATEMENT_FORMAT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
   const staged = names.map((node) => ({ node, found: view.staged.get(node) }));
@@ -312,14 +312,14 @@ interface Staged {
   readonly envelope: string;
 }
 
-interface Draft extends EpochState {
+interface Draft extends ShareEpochState {
   readonly staged: Map<string, Staged>;
   readonly votes: Map<string, Set<string>>;
   readonly abandoned: Set<string>;
   readonly acknowledged: Set<string>;
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
-  readonly confirmed: Map<string, ConfirmationEvidence>;
+  readonly confirmed: Map<string, RefreshConfirmationEvidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
   readonly record: PublishedEpochStatement[];

@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import type { Pkcs11KeyInfo } from '../../hsm/pkcs11/keys.ts';
-import type { IsolatedPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
+import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
 import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
-import type { NodeKeys } from './node-interfaces.ts';
+import type { MpcNodeKeys } from './node-interfaces.ts';
 import { formatRawPublicKey } from './public-key.ts';
 import { createUnavailableSigner, type NodeSigner } from './signing.ts';
 
 /** A session with the node's token, logged in; to make and destroy keys it must be one that may write. */
 type TokenSession = Pick<
-  IsolatedPkcs11Session,
+  OutOfProcessPkcs11Session,
   'findKeys' | 'generateP256' | 'pointP256' | 'signP256' | 'deriveP256' | 'destroyKey'
 >;
 
@@ -31,7 +31,7 @@ export async function ensureHsmSigningKey(
   return { signer, made };
 }
 
-export async function hasHsmEpochKeys(session: TokenSession, wallet: string): Promise<boolean> {
+export async function hasHsmShareEncryptionKeys(session: TokenSession, wallet: string): Promise<boolean> {
   const keys = await session.findKeys({ class: 'private', type: 'EC' });
   return keys.some(({ label }) => label.startsWith(`quorate-${wallet}-epoch-`));
 }
@@ -40,7 +40,7 @@ export async function hasHsmEpochKeys(session: TokenSession, wallet: string): Pr
  * The node's keys for one wallet, in its token: a P-256 key that signs, and one for each epoch that computes an ECDH.
  * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
-export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<NodeKeys> {
+export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<MpcNodeKeys> {
   const opener = async (epoch: number): Promise<HpkeDecryptor | undefined> => {
     const found = await find(session, labelOf(wallet, epoch), 'derive');
     if (found === undefined) return undefined;

@@ -48,7 +48,7 @@ export function getEpochStatementsKvPath(mount: string, wallet: string): KvV2Loc
 }
 
 /** A node's place in the KV store, version 2, of its own cluster or namespace. */
-export function createKvNodeStore(
+export function createKvShareStore(
   session: PeerSession,
   mount: string,
   wallet: Wallet,

@@ -2,29 +2,29 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import {
-  computeEpochChallenge,
+  computeTestSignatureChallenge,
   listNodesWithoutBackup,
-  publishEpochConfirmation,
+  publishRefreshConfirmation,
   listUnconfirmedNodes,
 } from './epoch-confirmation-checks.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
-  type EpochState,
+  type ShareEpochState,
   type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
-  limitWalletStateToAcceptedEpoch,
+  limitWalletStateToNodeShareVersion,
   missingNodeStateError,
   saveCommittedEpoch,
   requireCommittedEpoch,
   requireNodeState,
 } from './node-state.ts';
-import { publishEpochAcknowledgement, withDecryptedShare } from './stored-share.ts';
-import type { MpcNode, NodeState } from './node-interfaces.ts';
+import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.ts';
+import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
 
 /** One share as it is handed over. The receiver wipes it. */
 export interface DecryptedBootShare {
@@ -61,7 +61,7 @@ export interface BootWithoutLocalStateOptions {
  * @throws QuorateError `state-missing`, `epoch-stale`, `epoch-uncommitted`, `epoch-conflict`, `statement-invalid`,
  * `share-undecryptable`, `share-invalid`, `commitment-mismatch`, `node-busy`; as the store does while it is read.
  */
-export async function bootNode(
+export async function loadSharesAtNodeBoot(
   wallet: Wallet,
   node: MpcNode,
   missing: BootWithoutLocalStateOptions = {},
@@ -69,7 +69,7 @@ export async function bootNode(
   const known = computeWalletState(wallet, await node.store.statements());
   const remembered = await node.state.read();
   const state = remembered ?? assumedState(wallet, node.name, known, missing);
-  const view = limitWalletStateToAcceptedEpoch(wallet, state, known);
+  const view = limitWalletStateToNodeShareVersion(wallet, state, known);
   const current = requireCommittedEpoch(wallet, view);
   try {
     return await start(wallet, node, view, current);
@@ -82,12 +82,17 @@ export async function bootNode(
   }
 }
 
-function epochBefore({ epochs }: WalletState, current: EpochState): EpochState | undefined {
+function epochBefore({ epochs }: WalletState, current: ShareEpochState): ShareEpochState | undefined {
   const before = epochs.get(current.previous);
   return before?.commit === undefined ? undefined : before;
 }
 
-async function start(wallet: Wallet, node: MpcNode, view: WalletState, current: EpochState): Promise<NodeBootResult> {
+async function start(
+  wallet: Wallet,
+  node: MpcNode,
+  view: WalletState,
+  current: ShareEpochState,
+): Promise<NodeBootResult> {
   const shares: [DecryptedBootShare, ...DecryptedBootShare[]] = [await boot(wallet, node, current)];
   try {
     const before = epochBefore(view, current);
@@ -113,7 +118,12 @@ async function start(wallet: Wallet, node: MpcNode, view: WalletState, current: 
 }
 
 /** The state is on disk before a share is handed over: from then on an older epoch is refused. */
-async function remember(wallet: Wallet, node: MpcNode, current: EpochState, awaitsSignature: boolean): Promise<void> {
+async function remember(
+  wallet: Wallet,
+  node: MpcNode,
+  current: ShareEpochState,
+  awaitsSignature: boolean,
+): Promise<void> {
   const state = await node.state.read();
   if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
   await node.state.exclusively(async () => {
@@ -122,13 +132,13 @@ async function remember(wallet: Wallet, node: MpcNode, current: EpochState, awai
   });
 }
 
-function boot(wallet: Wallet, node: MpcNode, view: EpochState): Promise<DecryptedBootShare> {
+function boot(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<DecryptedBootShare> {
   return withDecryptedShare(wallet, node, view, async ({ header, share }) => ({
     epoch: view.epoch,
     header,
     commitment: await verifyShareCommitment(header, share),
     indexes: Object.fromEntries([...view.staged].map(([name, staged]) => [name, staged.header.index])),
-    challenge: computeEpochChallenge(view),
+    challenge: computeTestSignatureChallenge(view),
     share: Uint8Array.from(share),
   }));
 }
@@ -137,13 +147,13 @@ function boot(wallet: Wallet, node: MpcNode, view: EpochState): Promise<Decrypte
 async function acknowledgeLate(
   wallet: Wallet,
   node: MpcNode,
-  current: EpochState,
+  current: ShareEpochState,
   confirms: boolean,
 ): Promise<QuorateError | undefined> {
   if (current.acknowledged.has(node.name)) return undefined;
   try {
-    await publishEpochAcknowledgement(wallet, node, current);
-    if (confirms) await publishEpochConfirmation(wallet, node, current, { type: 'commitment' });
+    await publishShareAcknowledgement(wallet, node, current);
+    if (confirms) await publishRefreshConfirmation(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;
@@ -156,7 +166,7 @@ function assumedState(
   node: string,
   view: WalletState,
   missing: BootWithoutLocalStateOptions,
-): NodeState {
+): MpcNodeLocalState {
   if (missing.firstBoot === true) return { committed: 0 };
   if (missing.elsewhere !== undefined) {
     const others = [...wallet.nodes.keys()].filter((name) => name !== node);

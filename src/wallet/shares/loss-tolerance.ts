@@ -1,15 +1,15 @@
 import { listCurrentBackups } from './epoch-confirmation-checks.ts';
-import { type BackupReport, type EpochState, isShareLost, type Wallet } from './epochs.ts';
+import { type BackupReport, type ShareEpochState, isShareLost, type Wallet } from './epochs.ts';
 
 /** Where a node and its store are. */
-export interface NodeLocation {
+export interface MpcNodeLocation {
   readonly node: string;
   readonly cluster: string;
   readonly region: string;
 }
 
 /** Whether the wallet could still sign after one such loss, whichever node or cluster it hits. */
-export interface LossTolerance {
+export interface WalletLossTolerance {
   readonly loss: 'disk' | 'hsm' | 'cluster' | 'region';
   readonly survives: 'yes' | 'no' | 'unknown' | 'not applicable';
   readonly reason: string;
@@ -31,14 +31,14 @@ const UNVERIFIED_BACKUP_REASONS: Readonly<Record<string, string>> = {
 /** Only a backup of the committed epoch counts, and only one that its node has read back. Snapshots are not known here. */
 export function assessLossTolerance(
   wallet: Wallet,
-  current: EpochState,
-  sites: readonly NodeLocation[],
-): LossTolerance[] {
+  current: ShareEpochState,
+  sites: readonly MpcNodeLocation[],
+): WalletLossTolerance[] {
   const inHsm = (node: string): boolean => wallet.nodes.get(node)?.startsWith('p256:') === true;
   const names = sites.map(({ node }) => node);
   const groups = (key: 'cluster' | 'region'): [string, string[]][] =>
     [...Map.groupBy(sites, (site) => site[key])].map(([name, members]) => [name, members.map(({ node }) => node)]);
-  const events: Record<LossTolerance['loss'], readonly LossEvent[]> = {
+  const events: Record<WalletLossTolerance['loss'], readonly LossEvent[]> = {
     // The folder of a node with an HSM holds no key.
     disk: names.map((node) => ({ nodes: inHsm(node) ? [] : [node], outlives: ({ offDisk }) => offDisk || undefined })),
     hsm: names.filter(inHsm).map((node) => ({ nodes: [node], outlives: () => true })),
@@ -51,7 +51,7 @@ export function assessLossTolerance(
   return (['disk', 'hsm', 'cluster', 'region'] as const).map((loss) => {
     const outcomes = events[loss].map((event) => assessEvent(wallet, current, loss, event));
     const worst = ['no', 'unknown'].flatMap((verdict) => outcomes.filter(({ survives }) => survives === verdict));
-    const none: LossTolerance = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
+    const none: WalletLossTolerance = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
     return worst[0] ?? outcomes.find(({ reason }) => reason === BY_BACKUP) ?? outcomes[0] ?? none;
   });
 }
@@ -60,10 +60,10 @@ const BY_BACKUP = 'by restoring a backup';
 
 function assessEvent(
   wallet: Wallet,
-  current: EpochState,
-  loss: LossTolerance['loss'],
+  current: ShareEpochState,
+  loss: WalletLossTolerance['loss'],
   event: LossEvent,
-): LossTolerance {
+): WalletLossTolerance {
   const gone = [...wallet.nodes.keys()]
     .filter((node) => event.nodes.includes(node) || isShareLost(current, node))
     .sort();

@@ -1,5 +1,5 @@
 import type { ShareHeader } from './envelope.ts';
-import type { BackupReport, EpochState, PublishedEpochStatement } from './epochs.ts';
+import type { BackupReport, ShareEpochState, PublishedEpochStatement } from './epochs.ts';
 import type { HpkeDecryptor } from './hpke.ts';
 import type { NodeSigner } from './signing.ts';
 import type { SignedNodeStatement } from './signed-node-statement.ts';
@@ -25,7 +25,7 @@ export interface NodeShareStore {
 }
 
 /** What a node must not forget, and what no store can tell it: kept on the node, durable before it is published. */
-export interface NodeState {
+export interface MpcNodeLocalState {
   /** The last epoch whose commit record this node has seen; 0 for none. */
   readonly committed: number;
   /** What this node decided for the epoch under way. */
@@ -42,11 +42,11 @@ export interface NodeState {
   readonly early?: readonly string[];
 }
 
-export interface NodeStateFile {
+export interface MpcNodeStateFile {
   /** undefined where there is none. @throws QuorateError `file-invalid` for one that cannot be read. */
-  read(): Promise<NodeState | undefined>;
+  read(): Promise<MpcNodeLocalState | undefined>;
   /** On disk when it returns: the old state or the new one after a crash, never half of either. */
-  write(state: NodeState): Promise<void>;
+  write(state: MpcNodeLocalState): Promise<void>;
   /** The node's copy of the committed epoch's record; empty where it has none. */
   readRecord(): Promise<readonly PublishedEpochStatement[]>;
   writeRecord(record: readonly PublishedEpochStatement[]): Promise<void>;
@@ -59,7 +59,7 @@ export interface NodeStateFile {
 }
 
 /** The node's private keys, in files, credentials or a token. */
-export interface NodeKeys {
+export interface MpcNodeKeys {
   readonly signer: NodeSigner;
   /** The public key of an epoch, made when there is none yet. */
   make(epoch: number): Promise<string>;
@@ -74,13 +74,13 @@ export interface NodeKeys {
 export interface MpcNode {
   readonly name: string;
   readonly store: NodeShareStore;
-  readonly state: NodeStateFile;
-  readonly keys: NodeKeys;
+  readonly state: MpcNodeStateFile;
+  readonly keys: MpcNodeKeys;
   /** Runs the wallet's verifier, if it has one. @throws QuorateError `commitment-mismatch` when that refuses. */
   readonly verify?: (
     headers: readonly Omit<ShareHeader, 'hash'>[],
     own: { readonly node: string; readonly share: Uint8Array },
   ) => Promise<void>;
   /** Reads the backup of a committed epoch back from all configured folders, after writing it where it is missing. */
-  readonly backUp?: (epoch: EpochState) => Promise<BackupReport>;
+  readonly backUp?: (epoch: ShareEpochState) => Promise<BackupReport>;
 }

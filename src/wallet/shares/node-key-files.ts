@@ -14,7 +14,7 @@ import {
   syncFolder,
 } from '../../core/files/files.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
-import type { NodeKeys, NodeState, NodeStateFile } from './node-interfaces.ts';
+import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './node-interfaces.ts';
 import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
@@ -105,7 +105,7 @@ async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promis
  * The node's keys for one wallet, in files. @param credentials the folder of systemd's credentials, which may have the
  * signing key in place of `home`. @throws QuorateError `file-mode`, `key-unusable`.
  */
-export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<NodeKeys> {
+export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<MpcNodeKeys> {
   const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
   const read = (epoch: number): Promise<HpkeDecryptor | undefined> =>
     loadPrivateKey(fileOf(epoch), createDecryptorFromPem);
@@ -136,7 +136,7 @@ export async function openFileNodeKeys(home: string, wallet: string, credentials
 }
 
 /** What this node must not forget of one wallet. */
-export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
+export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFile {
   const file = join(home, `${wallet}.state.json`);
   const recordFile = join(home, `${wallet}.commit.json`);
   return {
@@ -176,7 +176,7 @@ function nodeBusyError(): QuorateError {
   });
 }
 
-function readState(file: string, text: string): NodeState {
+function readState(file: string, text: string): MpcNodeLocalState {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), stateSchema), text);
   if (result.success) return result.output;
   throw new QuorateError('file-invalid', `${file} is not a valid node state file`, {

@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import {
-  type EpochState,
+  type ShareEpochState,
   type EpochStatementType,
   EPOCH_STATEMENT_FORMATS,
   type PublishedEpochStatement,
@@ -9,11 +9,11 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import type { MpcNode, NodeState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
 import { signNodeStatement } from './signed-node-statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
-export async function requireNodeState(node: MpcNode): Promise<NodeState> {
+export async function requireNodeState(node: MpcNode): Promise<MpcNodeLocalState> {
   const state = await node.state.read();
   if (state !== undefined) return state;
   throw missingNodeStateError(node.name);
@@ -35,7 +35,11 @@ export function missingNodeStateError(node: string): QuorateError {
  * What the store says, up to the epoch that this node goes to by it.
  * @throws QuorateError `epoch-stale` when the store knows less than this node: it was rolled back, or cut off.
  */
-export function limitWalletStateToAcceptedEpoch(wallet: Wallet, state: NodeState, view: WalletState): WalletState {
+export function limitWalletStateToNodeShareVersion(
+  wallet: Wallet,
+  state: MpcNodeLocalState,
+  view: WalletState,
+): WalletState {
   const committed = Math.max(
     0,
     ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
@@ -62,11 +66,11 @@ export function limitWalletStateToAcceptedEpoch(wallet: Wallet, state: NodeState
 export async function readNodeWalletState(
   wallet: Wallet,
   node: MpcNode,
-): Promise<{ readonly state: NodeState; readonly view: WalletState }> {
+): Promise<{ readonly state: MpcNodeLocalState; readonly view: WalletState }> {
   const state = await requireNodeState(node);
   return {
     state,
-    view: limitWalletStateToAcceptedEpoch(wallet, state, computeWalletState(wallet, await node.store.statements())),
+    view: limitWalletStateToNodeShareVersion(wallet, state, computeWalletState(wallet, await node.store.statements())),
   };
 }
 
@@ -74,13 +78,13 @@ export async function readNodeWalletState(
 export async function readCommittedEpoch(
   wallet: Wallet,
   node: MpcNode,
-): Promise<{ readonly view: WalletState; readonly current: EpochState }> {
+): Promise<{ readonly view: WalletState; readonly current: ShareEpochState }> {
   const { view } = await readNodeWalletState(wallet, node);
   return { view, current: requireCommittedEpoch(wallet, view) };
 }
 
 /** @throws QuorateError `epoch-uncommitted`. */
-export function requireCommittedEpoch(wallet: Wallet, view: WalletState): EpochState {
+export function requireCommittedEpoch(wallet: Wallet, view: WalletState): ShareEpochState {
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
   const unknownKeys =
@@ -96,7 +100,7 @@ export function requireCommittedEpoch(wallet: Wallet, view: WalletState): EpochS
  * need every node, so no two honest ones ever go different ways. When a threshold of nodes has acknowledged the earlier
  * one, an honest one is among them, which never signs the later one.
  */
-function follows(wallet: Wallet, state: NodeState, one: EpochState): boolean {
+function follows(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState): boolean {
   if (one.commit === undefined) return false;
   return (
     one.epoch <= state.committed || one.epoch >= getLastSignedEpoch(state) || one.acknowledged.size >= wallet.threshold
@@ -104,7 +108,7 @@ function follows(wallet: Wallet, state: NodeState, one: EpochState): boolean {
 }
 
 /** The last epoch whose commit record the node has decided to sign; 0 when there is none since the committed one. */
-export function getLastSignedEpoch({ decided, signed = 0 }: NodeState): number {
+export function getLastSignedEpoch({ decided, signed = 0 }: MpcNodeLocalState): number {
   return decided === undefined || decided.decision === 'abandoned' ? signed : decided.epoch;
 }
 
@@ -112,7 +116,7 @@ export function getLastSignedEpoch({ decided, signed = 0 }: NodeState): number {
  * The state of a node that has seen the commit record of `current`; what it decided beyond that stays.
  * @throws QuorateError `node-busy` when another process has signed a later epoch since.
  */
-export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current: EpochState): Promise<void> {
+export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<void> {
   const { epoch } = current;
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
@@ -156,7 +160,7 @@ export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Prom
 }
 
 /** What this node may not do, or cannot. */
-export function nodeEpochConflictError(wallet: Wallet, epoch: number, what: string): QuorateError {
+export function shareRefreshConflictError(wallet: Wallet, epoch: number, what: string): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
     hint: "Run quorate shares status to see each node's progress.",
   });

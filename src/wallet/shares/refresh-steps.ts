@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
-import { discardFailedEpochs, isEpochUnsignable } from './abandon-epoch.ts';
+import { discardFailedShareRefreshes, isRefreshBlockedForNode } from './abandon-epoch.ts';
 import {
-  canConfirmAutomatically,
+  canConfirmRefreshAutomatically,
   isRevertInProgress,
   listNodesWithLostShare,
   listNodesWithoutBackup,
@@ -12,13 +12,13 @@ import {
   isAcknowledgedByAllNodes,
   EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
-  type EpochState,
+  type ShareEpochState,
   isShareLost,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
-  nodeEpochConflictError,
+  shareRefreshConflictError,
   signAndPublishEpochStatement,
   readNodeWalletState,
   saveCommittedEpoch,
@@ -26,18 +26,18 @@ import {
 } from './node-state.ts';
 import {
   findShareLossError,
-  publishEpochAcknowledgement,
+  publishShareAcknowledgement,
   readVerifiedShareHeader,
   reportShareLostOrRestored,
 } from './stored-share.ts';
-import type { MpcNode, NodeState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
 import {
   verifyStoredShare,
   confirmEpochAutomatically,
   publishBackupReport,
   retireEarlierEpochs,
 } from './confirm-and-retire-epochs.ts';
-import { restageShareAsLaterEpoch } from './stage-new-share.ts';
+import { restageShareAsNewerVersion } from './stage-new-share.ts';
 import { parseNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
@@ -53,7 +53,7 @@ import { assertSameWalletKey } from './wallet-public-key-check.ts';
  * The last shares that can sign are never destroyed: see `retire`.
  */
 
-export type PendingRefreshPhase = 'staging' | 'signatures' | 'acknowledgements' | 'backups' | 'confirmations';
+export type PendingShareRefreshPhase = 'staging' | 'signatures' | 'acknowledgements' | 'backups' | 'confirmations';
 
 /** The step that a node took, or the statements of other nodes that it waits for. */
 export type RefreshStepResult =
@@ -70,7 +70,7 @@ export type RefreshStepResult =
         | 'found';
       readonly epoch: number;
     }
-  | { readonly did: 'nothing'; readonly waitsFor: PendingRefreshPhase | undefined };
+  | { readonly did: 'nothing'; readonly waitsFor: PendingShareRefreshPhase | undefined };
 
 /**
  * Takes the node's next step, if there is one.
@@ -83,9 +83,9 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
     const current = view.epochs.get(view.committed);
     const followedNow = current && (await follow(wallet, node, state, current));
     if (followedNow !== undefined) return followedNow;
-    const joined = await restageShareAsLaterEpoch(wallet, node, state, view);
+    const joined = await restageShareAsNewerVersion(wallet, node, state, view);
     if (joined !== undefined) return { did: 'staged', epoch: joined };
-    const abandoned = await discardFailedEpochs(wallet, node, state, view);
+    const abandoned = await discardFailedShareRefreshes(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
     if (current !== undefined && (await retireEarlierEpochs(wallet, node, view, current))) {
       return { did: 'retired', epoch: current.previous };
@@ -102,8 +102,8 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
 async function follow(
   wallet: Wallet,
   node: MpcNode,
-  state: NodeState,
-  current: EpochState,
+  state: MpcNodeLocalState,
+  current: ShareEpochState,
 ): Promise<RefreshStepResult | undefined> {
   const { epoch } = current;
   const loss = await findShareLossError(wallet, node, current);
@@ -119,14 +119,14 @@ async function follow(
     return { did: loss === undefined ? 'found' : 'lost', epoch };
   }
   if (loss !== undefined || (isAcknowledged && state.committed === epoch)) return undefined;
-  await publishEpochAcknowledgement(wallet, node, current);
+  await publishShareAcknowledgement(wallet, node, current);
   return { did: 'acknowledged', epoch };
 }
 
 async function signNext(
   wallet: Wallet,
   node: MpcNode,
-  state: NodeState,
+  state: MpcNodeLocalState,
   view: WalletState,
 ): Promise<RefreshStepResult> {
   const current = view.epochs.get(view.committed);
@@ -136,7 +136,7 @@ async function signNext(
   }
   const [next] = [...view.epochs.values()]
     .filter((one) => one.epoch > view.committed && one.commit === undefined && one.staged.has(node.name))
-    .filter((one) => !isEpochUnsignable(one, node.name, view.committed))
+    .filter((one) => !isRefreshBlockedForNode(one, node.name, view.committed))
     .toSorted((a, b) => a.epoch - b.epoch);
   if (next === undefined) return { did: 'nothing', waitsFor: undefined };
   const commit = buildCommitRecord(wallet, next);
@@ -153,15 +153,15 @@ async function signNext(
 async function signCommit(
   wallet: Wallet,
   node: MpcNode,
-  state: NodeState,
+  state: MpcNodeLocalState,
   view: WalletState,
-  next: EpochState & { readonly commit: string },
+  next: ShareEpochState & { readonly commit: string },
 ): Promise<void> {
   const { epoch, commit: text } = next;
   const decision = hashEpochStatementText(text);
   const { decided } = state;
   if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
-    throw nodeEpochConflictError(
+    throw shareRefreshConflictError(
       wallet,
       epoch,
       'this node has already abandoned this share refresh, approved different shares for it, or moved on to a later epoch',
@@ -170,7 +170,7 @@ async function signCommit(
   // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
   if (decided?.epoch === epoch) return signAndPublishEpochStatement(node, 'commit', text);
   if (parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
-    throw nodeEpochConflictError(
+    throw shareRefreshConflictError(
       wallet,
       epoch,
       `the new key shares do not directly follow epoch ${state.committed}, whose share this node uses`,
@@ -193,7 +193,7 @@ async function backUpAndConfirm(
   wallet: Wallet,
   node: MpcNode,
   view: WalletState,
-  current: EpochState,
+  current: ShareEpochState,
 ): Promise<RefreshStepResult | undefined> {
   if (isShareLost(current, node.name)) return undefined;
   if (node.backUp !== undefined && listNodesWithoutBackup(wallet, current).includes(node.name)) {
@@ -208,12 +208,12 @@ async function backUpAndConfirm(
 export function findPendingRefreshPhase(
   wallet: Wallet,
   view: WalletState,
-  current: EpochState,
-): PendingRefreshPhase | undefined {
+  current: ShareEpochState,
+): PendingShareRefreshPhase | undefined {
   if (!isAcknowledgedByAllNodes(wallet, current)) return 'acknowledgements';
   if (listNodesWithLostShare(wallet, current).length > 0) return undefined;
   if (listNodesWithoutBackup(wallet, current).length > 0) return 'backups';
   const isPending = listUnconfirmedNodes(wallet, view, current).length > 0;
-  const hasBegun = current.confirmed.size > 0 || canConfirmAutomatically(wallet, current);
+  const hasBegun = current.confirmed.size > 0 || canConfirmRefreshAutomatically(wallet, current);
   return isPending && hasBegun ? 'confirmations' : undefined;
 }

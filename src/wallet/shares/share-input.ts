@@ -15,10 +15,10 @@ import { epochSchema } from './signed-node-statement.ts';
 /** Values as MPC programs and people write them, brought into the one spelling of a header. No message quotes a value. */
 
 /** The largest share in hexadecimal, and the largest commitment. */
-export const MAX_SHARE_DOCUMENT_BYTES = 2 * MAX_MPC_SHARE_BYTES + (128 << 10);
+export const MAX_KEY_SHARE_JSON_BYTES = 2 * MAX_MPC_SHARE_BYTES + (128 << 10);
 
 /** A share and its public data, as far as a document gives them. The receiver wipes the share. */
-export interface ShareDocument {
+export interface KeyShareJsonInput {
   readonly share: Uint8Array;
   readonly scheme: string | undefined;
   readonly index: ShareHeader['index'] | undefined;
@@ -75,7 +75,7 @@ export function parseProtocolRunId(value: unknown, refuse = asUsage): string {
 const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
 
 /** @throws QuorateError `share-invalid`. */
-export function parseShareDocument(text: string): ShareDocument {
+export function parseKeyShareJson(text: string): KeyShareJsonInput {
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), v.record(v.string(), v.unknown())), text);
   if (!parsed.success || !text.trimStart().startsWith('{')) {
     throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');

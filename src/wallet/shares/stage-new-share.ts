@@ -1,19 +1,24 @@
 import { timingSafeEqual } from 'node:crypto';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, hasUniqueMpcRunIdentity } from './abandon-epoch.ts';
+import {
+  abandonShareRefresh,
+  findApprovedUnfinishedRefresh,
+  isRefreshBlockedForNode,
+  identifiesMpcProtocolRun,
+} from './abandon-epoch.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   serialiseCommonShareFields,
-  createEmptyEpochState,
-  isEpochUncommittable,
+  createEmptyShareEpochState,
+  isRefreshAbandonedOrContradicted,
   SHARE_STAGED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
-  nodeEpochConflictError,
+  shareRefreshConflictError,
   signAndPublishEpochStatement,
   readNodeWalletState,
   saveCommittedEpoch,
@@ -21,13 +26,13 @@ import {
 } from './node-state.ts';
 import {
   findShareLossError,
-  listStoredEpochs,
+  listStoredShareVersions,
   readEncryptedNodeShare,
   type DecryptedNodeShare,
   reportShareLostOrRestored,
   withDecryptedShare,
 } from './stored-share.ts';
-import type { MpcNode, NodeState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
 import { signNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
@@ -47,7 +52,7 @@ interface Staging {
 }
 
 /** The committed epoch, those that are kept because it is not confirmed, and those that are staged. */
-export const MAX_STORED_EPOCHS = 64;
+export const MAX_STORED_SHARE_VERSIONS = 64;
 
 /**
  * Checks, encrypts, stores and reads back this node's share of an epoch, and publishes that. Repeating it with the same
@@ -64,11 +69,16 @@ export function stageShare(wallet: Wallet, node: MpcNode, given: ShareToStage): 
  * other: it takes all nodes, and the epoch numbers only rise, so a rolled-back store cannot cause it.
  * @throws QuorateError `share-undecryptable` when the node no longer has that share; as `stage`.
  */
-export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, epoch?: number): Promise<Staging> {
+export function stageRevertToEarlierShare(
+  wallet: Wallet,
+  node: MpcNode,
+  from: number,
+  epoch?: number,
+): Promise<Staging> {
   return node.state.exclusively(async () => {
     const { view } = await readNodeWalletState(wallet, node);
     if (from >= view.committed) {
-      throw nodeEpochConflictError(
+      throw shareRefreshConflictError(
         wallet,
         from,
         `the nodes can only revert to key shares from before the committed epoch (${view.committed})`,
@@ -86,7 +96,7 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
       });
     }
     return withDecryptedShare(wallet, node, from, (own) =>
-      stageLocked(wallet, node, { ...buildShareForEpochRevert(own), epoch }),
+      stageLocked(wallet, node, { ...buildShareForRollback(own), epoch }),
     );
   });
 }
@@ -96,19 +106,19 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
  * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
  * @returns the new number; undefined when there is nothing to move.
  */
-export async function restageShareAsLaterEpoch(
+export async function restageShareAsNewerVersion(
   wallet: Wallet,
   node: MpcNode,
-  state: NodeState,
+  state: MpcNodeLocalState,
   view: WalletState,
 ): Promise<number | undefined> {
   const open = [...view.epochs.values()]
     .filter(({ epoch }) => epoch > view.committed)
     .toSorted((a, b) => b.epoch - a.epoch);
   const [last] = open;
-  if (last === undefined || isEpochUncommittable(last) || last.staged.has(node.name)) return undefined;
+  if (last === undefined || isRefreshAbandonedOrContradicted(last) || last.staged.has(node.name)) return undefined;
   if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
-  if (findPendingSignedEpoch(node.name, state, view) !== undefined) return undefined;
+  if (findApprovedUnfinishedRefresh(node.name, state, view) !== undefined) return undefined;
   const sets = new Set([...last.staged.values()].map(({ header }) => serialiseCommonShareFields(header)));
   const own = open
     .filter(({ abandoned }) => !abandoned.has(node.name))
@@ -116,7 +126,7 @@ export async function restageShareAsLaterEpoch(
     .find((header) => header !== undefined && sets.size === 1 && sets.has(serialiseCommonShareFields(header)));
   if (
     own?.previous !== view.committed ||
-    !hasUniqueMpcRunIdentity(own) ||
+    !identifiesMpcProtocolRun(own) ||
     (await findShareLossError(wallet, node, own.epoch)) !== undefined
   )
     return undefined;
@@ -128,10 +138,7 @@ export async function restageShareAsLaterEpoch(
 }
 
 /** The share of an earlier epoch, ready to be staged again. */
-export function buildShareForEpochRevert({
-  header,
-  share,
-}: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
+export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
   const { scheme, index, commitment, run } = header;
   // An epoch that went back has the shares of its source, which other nodes may take from either.
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
@@ -175,12 +182,12 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): 
 async function chooseEpoch(
   wallet: Wallet,
   node: MpcNode,
-  { decided }: NodeState,
+  { decided }: MpcNodeLocalState,
   view: WalletState,
   headerAt: (epoch: number) => Omit<ShareHeader, 'hash'>,
   isStored: (epoch: number) => Promise<boolean>,
 ): Promise<number> {
-  const held = await listStoredEpochs(node);
+  const held = await listStoredShareVersions(node);
   const stored = (await node.store.headers()).map(({ epoch }) => epoch);
   const lowest = Math.max(
     view.committed + 1,
@@ -190,10 +197,10 @@ async function chooseEpoch(
   );
   const numbers = [...new Set([...view.epochs.keys(), ...held])].filter((one) => one >= lowest).sort((a, b) => a - b);
   for (const epoch of numbers) {
-    const known = view.epochs.get(epoch) ?? createEmptyEpochState(epoch);
+    const known = view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch);
     const set = serialiseCommonShareFields(headerAt(epoch));
     if (
-      isEpochUncommittable(known) ||
+      isRefreshAbandonedOrContradicted(known) ||
       [...known.staged.values()].some(({ header }) => serialiseCommonShareFields(header) !== set)
     )
       continue;
@@ -210,7 +217,7 @@ function lastFormerEpoch({ formerKeys = [] }: Wallet): number {
 async function assertStageable(
   wallet: Wallet,
   node: MpcNode,
-  state: NodeState,
+  state: MpcNodeLocalState,
   view: WalletState,
   epoch: number,
 ): Promise<void> {
@@ -221,26 +228,26 @@ async function assertStageable(
     (await findShareLossError(wallet, node, current)) === undefined
   ) {
     const first = `quorate shares refresh ${wallet.name} --node ${node.name}`;
-    throw nodeEpochConflictError(
+    throw shareRefreshConflictError(
       wallet,
       epoch,
       `this node has not started using its key share of epoch ${view.committed} yet: run ${first}`,
     );
   }
   if (epoch <= view.committed)
-    throw nodeEpochConflictError(wallet, epoch, `key share epoch ${view.committed} is already committed`);
+    throw shareRefreshConflictError(wallet, epoch, `key share epoch ${view.committed} is already committed`);
   if (epoch <= lastFormerEpoch(wallet)) {
-    throw nodeEpochConflictError(
+    throw shareRefreshConflictError(
       wallet,
       epoch,
       `a former signing key is still valid for this key share epoch; use an epoch above ${lastFormerEpoch(wallet)}`,
     );
   }
   if ((state.decided?.epoch ?? 0) > epoch)
-    throw nodeEpochConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
+    throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
-  if (isAbandoned || isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) {
-    throw nodeEpochConflictError(
+  if (isAbandoned || isRefreshAbandonedOrContradicted(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
+    throw shareRefreshConflictError(
       wallet,
       epoch,
       'this key share epoch was abandoned, or a node signed conflicting records for it; use the next epoch number',
@@ -249,15 +256,26 @@ async function assertStageable(
 }
 
 /** A node that has lost its share of the committed epoch cannot acknowledge it, and still needs the next one. */
-async function leaveLostEpoch(wallet: Wallet, node: MpcNode, state: NodeState, view: WalletState): Promise<void> {
+async function leaveLostEpoch(
+  wallet: Wallet,
+  node: MpcNode,
+  state: MpcNodeLocalState,
+  view: WalletState,
+): Promise<void> {
   const current = view.epochs.get(view.committed);
   if (current === undefined || view.committed <= state.committed) return;
   await reportShareLostOrRestored(wallet, node, current, false);
   await saveCommittedEpoch(wallet, node, current);
 }
 
-function assertNoOpenVote(wallet: Wallet, node: MpcNode, state: NodeState, view: WalletState, epoch: number): void {
-  const open = findPendingSignedEpoch(node.name, state, view);
+function assertNoOpenVote(
+  wallet: Wallet,
+  node: MpcNode,
+  state: MpcNodeLocalState,
+  view: WalletState,
+  epoch: number,
+): void {
+  const open = findApprovedUnfinishedRefresh(node.name, state, view);
   if (open === undefined || open >= epoch || open <= view.committed) return;
   throw new QuorateError(
     'epoch-conflict',
@@ -275,10 +293,12 @@ async function abandonEarlier(wallet: Wallet, node: MpcNode, view: WalletState, 
     .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
     .filter(
       (one) =>
-        one.staged.has(node.name) && !one.votes.has(node.name) && !isEpochUnsignable(one, node.name, view.committed),
+        one.staged.has(node.name) &&
+        !one.votes.has(node.name) &&
+        !isRefreshBlockedForNode(one, node.name, view.committed),
     )
     .toSorted((a, b) => a.epoch - b.epoch);
-  for (const one of earlier) await abandonEpoch(wallet, node, view, one.epoch);
+  for (const one of earlier) await abandonShareRefresh(wallet, node, view, one.epoch);
 }
 
 async function store(
@@ -295,7 +315,7 @@ async function store(
       view.epochs.get(epoch)?.staged.has(node.name) === true
     ) {
       // Encrypted again, it would be another envelope than the one that the nodes were told of.
-      throw nodeEpochConflictError(
+      throw shareRefreshConflictError(
         wallet,
         epoch,
         'this node has already staged a share for this epoch, but it is missing from the KV store; use the next epoch number',
@@ -327,10 +347,10 @@ async function assertBelowEpochLimit(
   node: MpcNode,
   { from }: Omit<ShareHeader, 'hash'>,
 ): Promise<void> {
-  if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
+  if (from !== undefined || (await node.store.headers()).length < MAX_STORED_SHARE_VERSIONS) return;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: the KV store has reached its limit of ${MAX_STORED_EPOCHS} key share epochs`,
+    `${wallet.name}: the KV store has reached its limit of ${MAX_STORED_SHARE_VERSIONS} key share epochs`,
     {
       hint:
         'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +

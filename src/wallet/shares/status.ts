@@ -1,21 +1,21 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import {
-  canConfirmAutomatically,
-  listNodesKeepingPreviousEpoch,
+  canConfirmRefreshAutomatically,
+  listNodesKeepingPreviousShare,
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
 } from './epoch-confirmation-checks.ts';
 import {
-  type EpochState,
-  type ConfirmationEvidence,
-  isEpochUncommittable,
+  type ShareEpochState,
+  type RefreshConfirmationEvidence,
+  isRefreshAbandonedOrContradicted,
   isShareLost,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
-import type { NodeStoreAnomalies } from './copy-epoch-statements.ts';
+import type { NodeKvStoreAnomalies } from './copy-epoch-statements.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {
@@ -46,7 +46,7 @@ interface NodeStatus {
   /** The epochs in which it signed two statements that exclude each other. */
   readonly contradicted: readonly number[];
   /** The evidence with which it confirmed the committed epoch. */
-  readonly evidence?: ConfirmationEvidence;
+  readonly evidence?: RefreshConfirmationEvidence;
 }
 
 /** Something that a person has to know or to do, with the next step. */
@@ -63,10 +63,10 @@ export interface WalletStatusWarning {
   readonly text: string;
 }
 
-const NO_ANOMALIES: NodeStoreAnomalies = { rolledBack: [], unknownSigners: [] };
+const NO_ANOMALIES: NodeKvStoreAnomalies = { rolledBack: [], unknownSigners: [] };
 
 /** The view in which the share of a node with a rolled-back store counts as lost, until that node reports otherwise. */
-export function markRolledBackSharesLost(view: WalletState, { rolledBack }: NodeStoreAnomalies): WalletState {
+export function markRolledBackSharesLost(view: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return view;
   const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
@@ -79,9 +79,9 @@ export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs =
   const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = view.epochs.get(view.committed);
   const next = epochs.find(
-    (one) => one.epoch > view.committed && !isEpochUncommittable(one) && one.staged.size > 0,
+    (one) => one.epoch > view.committed && !isRefreshAbandonedOrContradicted(one) && one.staged.size > 0,
   )?.epoch;
-  const where = (has: (epoch: EpochState) => boolean): readonly number[] =>
+  const where = (has: (epoch: ShareEpochState) => boolean): readonly number[] =>
     epochs.filter(has).map(({ epoch }) => epoch);
   const [staged] = current?.staged.values() ?? [];
   return {
@@ -101,15 +101,15 @@ export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs =
       contradicted: where((one) => one.contradicted.has(node)),
       ...omitUndefined({ evidence: current?.confirmed.get(node) }),
     })),
-    advice: [...listStoreAnomalyWarnings(wallet, stated, signs), ...listWalletStatusWarnings(wallet, stated)],
+    advice: [...listKvStoreAnomalyWarnings(wallet, stated, signs), ...listWalletStatusWarnings(wallet, stated)],
   };
 }
 
-function isSettled(wallet: Wallet, view: WalletState, current: EpochState): boolean {
+function isSettled(wallet: Wallet, view: WalletState, current: ShareEpochState): boolean {
   if (findPendingRefreshPhase(wallet, view, current) !== undefined) return false;
   const isBlocked =
     listNodesWithLostShare(wallet, current).length > 0 || listUnconfirmedNodes(wallet, view, current).length > 0;
-  return isBlocked || listNodesKeepingPreviousEpoch(wallet, view, current).length === 0;
+  return isBlocked || listNodesKeepingPreviousShare(wallet, view, current).length === 0;
 }
 
 function keptRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
@@ -117,15 +117,15 @@ function keptRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
   if (current === undefined) return undefined;
   const lastRetired = (node: string): number =>
     Math.max(0, ...[...view.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch));
-  const keeping = listNodesKeepingPreviousEpoch(wallet, view, current);
+  const keeping = listNodesKeepingPreviousShare(wallet, view, current);
   if (keeping.length === 0) return undefined;
   return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
 }
 
-export function listStoreAnomalyWarnings(
+export function listKvStoreAnomalyWarnings(
   wallet: Wallet,
   { epochs, committed }: WalletState,
-  signs: NodeStoreAnomalies,
+  signs: NodeKvStoreAnomalies,
 ): WalletStatusWarning[] {
   const current = epochs.get(committed);
   const unreported = signs.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
@@ -172,7 +172,7 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
 /** Every node has staged a share, and yet no epoch has all of them: each node would wait for the others for ever. */
 function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
   const open = [...epochs.values()].filter(
-    (one) => one.epoch > committed && !isEpochUncommittable(one) && one.staged.size > 0,
+    (one) => one.epoch > committed && !isRefreshAbandonedOrContradicted(one) && one.staged.size > 0,
   );
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
@@ -181,7 +181,7 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): Wall
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
-function recoveryStep(wallet: Wallet, current: EpochState, node: string, kept: number | undefined): string {
+function recoveryStep(wallet: Wallet, current: ShareEpochState, node: string, kept: number | undefined): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `On that node, run: ${restore}`;
   const revert =
@@ -201,7 +201,7 @@ function recoveryStep(wallet: Wallet, current: EpochState, node: string, kept: n
 function keptAdvice(
   wallet: Wallet,
   view: WalletState,
-  current: EpochState,
+  current: ShareEpochState,
   { first, last }: NonNullable<WalletStatus['kept']>,
 ): WalletStatusWarning {
   const which =
@@ -212,7 +212,7 @@ function keptAdvice(
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
   const step = isBlocked
     ? `No earlier share is destroyed while a share or a backup of epoch ${current.epoch} is missing.`
-    : unconfirmed.length === 0 || canConfirmAutomatically(wallet, current)
+    : unconfirmed.length === 0 || canConfirmRefreshAutomatically(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0
         ? `Key share epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`

@@ -11,13 +11,13 @@ import {
   EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
   EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
-  type EpochState,
+  type ShareEpochState,
   isShareLost,
   isSignedByNode,
   SHARE_READABILITY_STATEMENT_FORMAT,
   type Wallet,
 } from './epochs.ts';
-import { nodeEpochConflictError, signAndPublishEpochStatement } from './node-state.ts';
+import { shareRefreshConflictError, signAndPublishEpochStatement } from './node-state.ts';
 import type { MpcNode } from './node-interfaces.ts';
 import {
   parseSignedNodeStatement,
@@ -44,7 +44,7 @@ export interface DecryptedNodeShare {
 export async function withDecryptedShare<T>(
   wallet: Wallet,
   node: MpcNode,
-  epoch: number | EpochState,
+  epoch: number | ShareEpochState,
   use: (own: DecryptedNodeShare) => T | Promise<T>,
 ): Promise<T> {
   const number = typeof epoch === 'number' ? epoch : epoch.epoch;
@@ -58,7 +58,11 @@ export async function withDecryptedShare<T>(
   }
   const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (typeof epoch !== 'number' && !isShareInCommitRecord(wallet, epoch, envelope, header)) {
-    throw nodeEpochConflictError(wallet, number, `the stored share of ${node.name} does not match the commit record`);
+    throw shareRefreshConflictError(
+      wallet,
+      number,
+      `the stored share of ${node.name} does not match the commit record`,
+    );
   }
   const salted = await decryptSaltedShare(envelope, opener);
   try {
@@ -77,7 +81,7 @@ export async function withDecryptedShare<T>(
 export function readVerifiedShareHeader(
   wallet: Wallet,
   node: MpcNode,
-  epoch: number | EpochState,
+  epoch: number | ShareEpochState,
 ): Promise<ShareHeader> {
   return withDecryptedShare(wallet, node, epoch, ({ header }) => header);
 }
@@ -94,7 +98,7 @@ const SHARE_LOSS_CODES: readonly ErrorCode[] = [
 export async function findShareLossError(
   wallet: Wallet,
   node: MpcNode,
-  epoch: number | EpochState,
+  epoch: number | ShareEpochState,
 ): Promise<QuorateError | undefined> {
   try {
     await readVerifiedShareHeader(wallet, node, epoch);
@@ -111,7 +115,7 @@ export async function findShareLossError(
  */
 export function isShareInCommitRecord(
   wallet: Wallet,
-  epoch: EpochState,
+  epoch: ShareEpochState,
   envelope: SignedNodeStatement,
   header: ShareHeader,
 ): boolean {
@@ -124,7 +128,11 @@ export function isShareInCommitRecord(
 }
 
 /** The header that a node staged for a committed epoch, if the staged shares of all nodes match the commit record. */
-export function findCommittedShareHeader(wallet: Wallet, epoch: EpochState, node: string): ShareHeader | undefined {
+export function findCommittedShareHeader(
+  wallet: Wallet,
+  epoch: ShareEpochState,
+  node: string,
+): ShareHeader | undefined {
   try {
     const restated = buildCommitRecord(wallet, epoch);
     const matches =
@@ -153,22 +161,22 @@ export async function readEncryptedNodeShare(
 }
 
 /** The epochs for which the node has a key or an envelope, oldest first. */
-export async function listStoredEpochs(node: MpcNode): Promise<readonly number[]> {
+export async function listStoredShareVersions(node: MpcNode): Promise<readonly number[]> {
   const stored = (await node.store.headers()).map(({ epoch }) => epoch);
   return [...new Set([...(await node.keys.epochs()), ...stored])].sort((a, b) => a - b);
 }
 
 /** The key goes first: if the process is killed in between, the envelope that is left cannot be decrypted. */
-export async function destroyEpochShare(node: MpcNode, epoch: number): Promise<void> {
+export async function destroyShareVersion(node: MpcNode, epoch: number): Promise<void> {
   await node.keys.destroy(epoch);
   await node.store.dropEnvelope(epoch);
 }
 
 /** The node's state must know the epoch already, so that an older one is refused from then on. */
-export async function publishEpochAcknowledgement(
+export async function publishShareAcknowledgement(
   wallet: Wallet,
   node: MpcNode,
-  { epoch, commit = '' }: EpochState,
+  { epoch, commit = '' }: ShareEpochState,
 ): Promise<void> {
   await signAndPublishEpochStatement(
     node,
@@ -185,7 +193,7 @@ export async function publishEpochAcknowledgement(
 export async function reportShareLostOrRestored(
   wallet: Wallet,
   node: MpcNode,
-  view: EpochState,
+  view: ShareEpochState,
   readable: boolean,
 ): Promise<boolean> {
   if (isShareLost(view, node.name) !== readable) return false;
@@ -207,7 +215,7 @@ export async function reportShareLostOrRestored(
 async function recoveryHint(
   wallet: Wallet,
   node: MpcNode,
-  epoch: number | EpochState,
+  epoch: number | ShareEpochState,
   inStore: boolean,
 ): Promise<string> {
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;

@@ -1,8 +1,8 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import type { ConfirmationEvidence } from './epochs.ts';
+import type { RefreshConfirmationEvidence } from './epochs.ts';
 
-type Algorithm = Extract<ConfirmationEvidence, { type: 'signature' }>['algorithm'];
+type Algorithm = Extract<RefreshConfirmationEvidence, { type: 'signature' }>['algorithm'];
 type Verify = (signature: Uint8Array, message: Uint8Array, key: Uint8Array) => boolean;
 
 const verifyEcdsa: Verify = (signature, message, key) => {

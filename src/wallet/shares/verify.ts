@@ -6,8 +6,8 @@ import { hashEpochStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from 
 import {
   EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
-  type EpochState,
-  isEpochUncommittable,
+  type ShareEpochState,
+  isRefreshAbandonedOrContradicted,
   isShareLost,
   isSignedByNode,
   type PublishedEpochStatement,
@@ -18,12 +18,12 @@ import {
 import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
 import { isShareInCommitRecord } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
-import { findStoreAnomalies, selectEpochStatementsToCopy } from './copy-epoch-statements.ts';
-import { listWalletStatusWarnings, listStoreAnomalyWarnings } from './status.ts';
+import { findKvStoreAnomalies, selectEpochStatementsToCopy } from './copy-epoch-statements.ts';
+import { listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
-export interface NodeStoreContents {
+export interface MpcNodeKvStoreContents {
   readonly node: string;
   readonly statements: readonly PublishedEpochStatement[] | QuorateError;
   /** An operator may not read them, and need not. */
@@ -49,7 +49,7 @@ export type CommitmentChecker = (
 /** Looks at everything that all stores hold, without decrypting anything. Nothing that is wrong ends it early. */
 export async function verifyWallet(
   wallet: Wallet,
-  stores: readonly NodeStoreContents[],
+  stores: readonly MpcNodeKvStoreContents[],
   checkPublic: CommitmentChecker,
 ): Promise<readonly WalletFinding[]> {
   const findings: WalletFinding[] = [];
@@ -94,12 +94,12 @@ export async function verifyWallet(
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
   // Unsigned statements, and the envelopes that could be read, have their own findings.
-  const rolledBack = findStoreAnomalies(wallet, { statements: all, lists }).rolledBack.filter((name) =>
+  const rolledBack = findKvStoreAnomalies(wallet, { statements: all, lists }).rolledBack.filter((name) =>
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );
   const signs = { rolledBack, unknownSigners: [] };
   for (const { severity, text } of [
-    ...listStoreAnomalyWarnings(wallet, view, signs),
+    ...listKvStoreAnomalyWarnings(wallet, view, signs),
     ...listWalletStatusWarnings(wallet, view),
   ])
     findings.push({ verdict: severity, epoch: view.committed, text });
@@ -107,13 +107,13 @@ export async function verifyWallet(
 }
 
 /** The committed epoch, what is on its way to be next, and the one before while it is not given up by all. */
-function listRelevantEpochs({ epochs, committed }: WalletState): readonly EpochState[] {
+function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareEpochState[] {
   const current = epochs.get(committed);
   const before = current?.previous ?? 0;
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;
-      if (epoch > committed) return !isEpochUncommittable(one);
+      if (epoch > committed) return !isRefreshAbandonedOrContradicted(one);
       return epoch === committed || (epoch === before && retired.size === 0);
     })
     .toSorted((a, b) => a.epoch - b.epoch);
@@ -150,13 +150,13 @@ function storeFindings(
   });
 }
 
-function contradictions({ epoch, contradicted }: EpochState): WalletFinding[] {
+function contradictions({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
   const text =
     'it signed two contradictory statements: its signing key may be stolen, or its state file or KV store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
-function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): WalletFinding[] {
+function epochFindings(wallet: Wallet, view: WalletState, epoch: ShareEpochState): WalletFinding[] {
   const findings: WalletFinding[] = [];
   const names = [...wallet.nodes.keys()].sort();
   const without = (has: { has(node: string): boolean }): string => names.filter((name) => !has.has(name)).join(', ');
@@ -191,7 +191,7 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): Wa
 
 async function publicFinding(
   findings: WalletFinding[],
-  { epoch }: EpochState,
+  { epoch }: ShareEpochState,
   headers: readonly ShareHeader[],
   checkPublic: CommitmentChecker,
 ): Promise<string | undefined> {
@@ -214,8 +214,8 @@ async function publicFinding(
 
 function envelopeFindings(
   wallet: Wallet,
-  epochs: readonly EpochState[],
-  { node, envelopes }: NodeStoreContents,
+  epochs: readonly ShareEpochState[],
+  { node, envelopes }: MpcNodeKvStoreContents,
 ): WalletFinding[] {
   if (envelopes instanceof QuorateError) {
     if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];

@@ -1,5 +1,5 @@
 import type { WalletConfig } from '../../config/config.ts';
-import { type BackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
+import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { hashEpochStatementText } from './envelope.ts';
 import type { Wallet } from './epochs.ts';
@@ -18,14 +18,14 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
       described['former-signing-keys'].map((former) => ({ node, key: former.key, lastEpoch: former['last-epoch'] })),
     ),
     backups: new Map(
-      nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodians(backup)]])),
+      nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodianList(backup)]])),
     ),
     ...omitUndefined({ publicKey: config['public-key'], verifier }),
   };
 }
 
 /** The hash by which statements name a backup's threshold and custodians. */
-export function hashBackupCustodians({ threshold, custodians }: BackupConfig): string {
+export function hashBackupCustodianList({ threshold, custodians }: WalletBackupConfig): string {
   const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
   return hashEpochStatementText(JSON.stringify([threshold, people]));
 }

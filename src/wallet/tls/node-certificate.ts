@@ -7,7 +7,7 @@ import { Secret } from '../../core/secret.ts';
 import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../../core/x509.ts';
 import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
 import {
-  formatRootSubject,
+  formatRootCertificateSubject,
   signCertificateWithNodeKey,
   CERTIFICATE_BACKDATE_MS,
   type NodeRootCertificate,
@@ -74,7 +74,7 @@ async function issueNodeCertificate(
   const issuer = parseSigningPublicKey(signer.key).export({ type: 'spki', format: 'der' });
   const certificate = await signCertificateWithNodeKey(x509, signer, {
     subject: `CN=${names[0] ?? ''}`,
-    issuer: formatRootSubject(wallet, node),
+    issuer: formatRootCertificateSubject(wallet, node),
     notBefore: new Date(Date.now() - CERTIFICATE_BACKDATE_MS),
     notAfter: expires,
     publicKey,

@@ -53,8 +53,8 @@ export async function createNodeRootCertificate(
   const now = Date.now();
   const publicKey = parseSigningPublicKey(signer.key).export({ type: 'spki', format: 'der' });
   const root = await signCertificateWithNodeKey(x509, signer, {
-    subject: formatRootSubject(wallet, node),
-    issuer: formatRootSubject(wallet, node),
+    subject: formatRootCertificateSubject(wallet, node),
+    issuer: formatRootCertificateSubject(wallet, node),
     notBefore: new Date(now - CERTIFICATE_BACKDATE_MS),
     notAfter: new Date(now + ROOT_LIFETIME_MS),
     publicKey,
@@ -68,7 +68,7 @@ export async function createNodeRootCertificate(
   return Buffer.from(root.rawData).toString('base64');
 }
 
-export const formatRootSubject = (wallet: string, node: string): string => `CN=${node} of ${wallet}`;
+export const formatRootCertificateSubject = (wallet: string, node: string): string => `CN=${node} of ${wallet}`;
 
 type Create = X509Library['X509CertificateGenerator']['create'];
 type Params = Extract<Parameters<Create>[0], { readonly signingKey: unknown }>;

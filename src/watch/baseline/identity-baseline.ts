@@ -44,7 +44,7 @@ export const identityStatisticsSchema = v.strictObject({
 });
 
 /** What an identity did before, and does now. */
-export interface IdentityBaseline extends v.InferOutput<typeof identityStatisticsSchema> {
+export interface IdentityUsageBaseline extends v.InferOutput<typeof identityStatisticsSchema> {
   /** For people. */
   readonly name: string;
   window?: SlidingDistinctCounter;
@@ -52,7 +52,7 @@ export interface IdentityBaseline extends v.InferOutput<typeof identityStatistic
   known?: SeenSecretSet;
 }
 
-export function createIdentityBaseline(name: string, hour: number): IdentityBaseline {
+export function createIdentityBaseline(name: string, hour: number): IdentityUsageBaseline {
   const levels = { high: 0, level: 0, last: 0, before: 0, slow: 0, first: 0 };
   return { name, hour, peak: 0, ...levels, days: 0, gap: 1, told: 0, toldOf: 0, doubted: 0 };
 }
@@ -63,14 +63,15 @@ export const logScaleToCount = (level: number): number =>
   Math.max(0, Math.floor(Math.exp(level) - COUNT_SMOOTHING_OFFSET));
 
 /** What came up on two days in a row is no surprise on the third: services change, and stay so. */
-const getTypicalLevel = ({ level, last, before }: IdentityBaseline): number => Math.max(level, Math.min(last, before));
+const getTypicalLevel = ({ level, last, before }: IdentityUsageBaseline): number =>
+  Math.max(level, Math.min(last, before));
 
 /** What is usual for it, as far as it was so for long: nobody raises that step by step without an alert. */
-export const getLongTermTypicalLogCount = (habit: IdentityBaseline): number =>
+export const getLongTermTypicalLogScaleCount = (habit: IdentityUsageBaseline): number =>
   Math.min(getTypicalLevel(habit), habit.slow + MAX_LOG_DRIFT);
 
 /** Whether a level is so far beyond what is usual that nothing is learnt from it at first. @param factor as `updateBaselineForDay` */
-export const isOutlierLogCount = (habit: IdentityBaseline, level: number, factor: number): boolean =>
+export const isOutlierLogScaleCount = (habit: IdentityUsageBaseline, level: number, factor: number): boolean =>
   Math.exp(level - getTypicalLevel(habit)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
@@ -78,11 +79,11 @@ export const isOutlierLogCount = (habit: IdentityBaseline, level: number, factor
  * @param factor how far anybody may go beyond what is usual
  * @returns how far the identity went, where that says something of others
  */
-export function updateBaselineForDay(habit: IdentityBaseline, day: number, factor = 0): number | undefined {
+export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, factor = 0): number | undefined {
   const { high, days } = habit;
   const isKnown = days >= MIN_BASELINE_DAYS;
   const beyond = Math.exp(high - getTypicalLevel(habit));
-  const wasFar = habit.told === day && isOutlierLogCount(habit, high, factor);
+  const wasFar = habit.told === day && isOutlierLogScaleCount(habit, high, factor);
   // People were told. Once may have been a thief; what is there again after a second alert is meant.
   if (wasFar && day - habit.doubted > 14) {
     habit.doubted = day;

@@ -5,17 +5,17 @@ import {
   logScaleToCount,
   identityStatisticsSchema,
   updateBaselineForDay,
-  type IdentityBaseline,
-  isOutlierLogCount,
+  type IdentityUsageBaseline,
+  isOutlierLogScaleCount,
   MIN_BASELINE_DAYS,
   countToLogScale,
   createIdentityBaseline,
   finiteNumberSchema,
-  getLongTermTypicalLogCount,
+  getLongTermTypicalLogScaleCount,
 } from './identity-baseline.ts';
 import { SPIKE_THRESHOLD_BOUNDS, type RequestKind } from './request-kinds.ts';
 import { SeenSecretSet } from './seen-secrets.ts';
-import { TailDistribution } from './tail-distribution.ts';
+import { UpperTailEstimator } from './tail-distribution.ts';
 import { WeeklyUsageProfile } from './weekly-profile.ts';
 import { HALF_SLIDING_WINDOW_MS, SlidingDistinctCounter } from './sliding-window.ts';
 
@@ -40,7 +40,7 @@ export interface RequestSpike {
   readonly among?: CorrelatedSpikeGroup;
 }
 
-export const populationBaselineSchema = v.strictObject({
+export const allIdentitiesUsageBaselineSchema = v.strictObject({
   tail: v.array(v.pipe(finiteNumberSchema, v.minValue(0))),
   week: v.array(v.tuple([finiteNumberSchema, finiteNumberSchema])),
   habits: v.array(
@@ -54,13 +54,13 @@ export const populationBaselineSchema = v.strictObject({
 });
 
 /** What is normal for one kind of request. */
-export class PopulationBaseline {
+export class AllIdentitiesUsageBaseline {
   readonly kind: RequestKind;
-  readonly habits = new Map<string, IdentityBaseline>();
+  readonly habits = new Map<string, IdentityUsageBaseline>();
   /** How many days of identities ended since `learn`. */
   ended = 0;
   readonly #crowd = new CorrelatedSpikeTracker();
-  #tail = new TailDistribution();
+  #tail = new UpperTailEstimator();
   #week = new WeeklyUsageProfile();
   /** How far an identity may go beyond what is usual for it; undefined until enough is known. */
   #factor: number | undefined;
@@ -88,7 +88,7 @@ export class PopulationBaseline {
     return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#judge(id, habit, at) : undefined;
   }
 
-  #judge(id: string, habit: IdentityBaseline, at: number): RequestSpike | undefined {
+  #judge(id: string, habit: IdentityUsageBaseline, at: number): RequestSpike | undefined {
     const { kind } = this;
     const { name, peak: count, days, level } = habit;
     const limit = this.limit(habit, habit.hour);
@@ -103,10 +103,10 @@ export class PopulationBaseline {
   }
 
   /** How many in ten minutes of an hour are normal at most. */
-  limit(habit: IdentityBaseline | undefined, hour: number): number {
+  limit(habit: IdentityUsageBaseline | undefined, hour: number): number {
     const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
     const days = habit?.days ?? 0;
-    const own = habit === undefined || days === 0 ? 0 : getLongTermTypicalLogCount(habit);
+    const own = habit === undefined || days === 0 ? 0 : getLongTermTypicalLogScaleCount(habit);
     const highest = Math.max(gross, 2 * logScaleToCount(own));
     if (this.#factor === undefined) return highest;
     const share = Math.min(1, days / MIN_BASELINE_DAYS);
@@ -134,7 +134,7 @@ export class PopulationBaseline {
   }
 
   /** Lets what is no longer counted become known, but what people were told of as far beyond what is usual. */
-  #turn(habit: IdentityBaseline, half: number): void {
+  #turn(habit: IdentityUsageBaseline, half: number): void {
     const isLearnt = this.kind === 'secrets' && !(habit.told === dayOf(habit.hour) && this.#isFar(habit));
     const learn = (place: HashedBitSetIndex): void => {
       (habit.known ??= new SeenSecretSet()).add(place);
@@ -143,11 +143,11 @@ export class PopulationBaseline {
     if (half === Infinity) delete habit.window;
   }
 
-  #isFar(habit: IdentityBaseline): boolean {
-    return isOutlierLogCount(habit, Math.max(habit.high, countToLogScale(habit.peak)), this.#factor ?? 0);
+  #isFar(habit: IdentityUsageBaseline): boolean {
+    return isOutlierLogScaleCount(habit, Math.max(habit.high, countToLogScale(habit.peak)), this.#factor ?? 0);
   }
 
-  #meet(id: string, name: string, hour: number): IdentityBaseline {
+  #meet(id: string, name: string, hour: number): IdentityUsageBaseline {
     if (this.habits.size >= MAX_IDENTITIES) this.#forget();
     const habit = createIdentityBaseline(name, hour);
     this.habits.set(id, habit);
@@ -156,13 +156,13 @@ export class PopulationBaseline {
 
   /** Who came on many days is remembered for as many longer, up to two months: no crowd of new names displaces them. */
   #forget(): void {
-    const worth = ({ hour, days }: IdentityBaseline): number => dayOf(hour) + Math.min(60, days);
+    const worth = ({ hour, days }: IdentityUsageBaseline): number => dayOf(hour) + Math.min(60, days);
     const all = [...this.habits].sort(([, one], [, other]) => worth(one) - worth(other));
     for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
   }
 
   /** Ends the hour that an identity was last seen in, and with the last hour its day. */
-  #endHour(habit: IdentityBaseline, hour: number): void {
+  #endHour(habit: IdentityUsageBaseline, hour: number): void {
     if (!this.#crowd.wasThere(habit.hour)) {
       const level = countToLogScale(habit.peak);
       if (habit.days >= MIN_BASELINE_DAYS) this.#week.add(habit.hour, level - habit.level);
@@ -183,7 +183,7 @@ export class PopulationBaseline {
     habit.peak = 0;
   }
 
-  /** As `populationBaselineSchema` has it. */
+  /** As `allIdentitiesUsageBaselineSchema` has it. */
   save(): unknown {
     const habits = [...this.habits].map(([id, { name, window: _, known, ...counts }]) => ({
       id,
@@ -194,8 +194,8 @@ export class PopulationBaseline {
     return { tail: this.#tail.save(), week: this.#week.save(), habits };
   }
 
-  restore({ tail, week, habits }: v.InferOutput<typeof populationBaselineSchema>): void {
-    this.#tail = TailDistribution.restore(tail);
+  restore({ tail, week, habits }: v.InferOutput<typeof allIdentitiesUsageBaselineSchema>): void {
+    this.#tail = UpperTailEstimator.restore(tail);
     this.#week = WeeklyUsageProfile.restore(week);
     for (const { id, name, counts, known } of habits) {
       this.habits.set(id, { name, ...counts, ...(known.length === 0 ? {} : { known: new SeenSecretSet(known) }) });

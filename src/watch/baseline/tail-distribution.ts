@@ -14,7 +14,7 @@ const MAX_PARETO_SHAPE = 0.3;
  * forget, and a generalised Pareto distribution over its highest values (peaks over threshold; Siffer et al., KDD 2017),
  * which says what is to be expected once in more values than there have been.
  */
-export class TailDistribution {
+export class UpperTailEstimator {
   readonly #buckets = new Float64Array(BUCKETS);
   #weight = 0;
 
@@ -83,8 +83,8 @@ export class TailDistribution {
     return Array.from(this.#buckets, (weight) => Math.round(weight * 1000) / 1000);
   }
 
-  static restore(buckets: readonly number[]): TailDistribution {
-    const tail = new TailDistribution();
+  static restore(buckets: readonly number[]): UpperTailEstimator {
+    const tail = new UpperTailEstimator();
     tail.#buckets.set(buckets.slice(0, BUCKETS));
     for (const weight of tail.#buckets) tail.#weight += weight;
     return tail;

@@ -1,5 +1,5 @@
-import { createClientCertificateManager } from '../../access/client-certificates.ts';
-import { type AccessKey, filterExpiringAccessKeys, listSecretIds } from '../../access/secret-ids.ts';
+import { createCertificateApiKeyClient } from '../../access/client-certificates.ts';
+import { type ApiKey, filterExpiringApiKeys, listSecretIds } from '../../access/secret-ids.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { listPath, readPath } from '../../vault/api/commands.ts';
@@ -37,7 +37,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
   // It names the mounts that a login has any right in, and every login may ask (OpenBao 2.7.2, Vault 1.14.0).
   const { auth = {} } = ((await session.read(readPath('readVisibleMounts'))) ?? {}) as Mounts;
   const found: WatchedApiKey[] = [];
-  const add = (role: string, keys: readonly AccessKey[]): void => {
+  const add = (role: string, keys: readonly ApiKey[]): void => {
     const replaced = new Set(keys.map(({ replaces }) => replaces));
     for (const key of keys) {
       const { accessor, holder, expires } = key;
@@ -62,7 +62,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
       for (const role of await session.list(path)) {
         // A role that this login may not read would be taken for one without keys.
         await session.read(`${path}/${role}`);
-        add(`${path}/${role}`, (await (await createClientCertificateManager(session, { mount, role }))?.list()) ?? []);
+        add(`${path}/${role}`, (await (await createCertificateApiKeyClient(session, { mount, role }))?.list()) ?? []);
       }
     }
   }
@@ -74,5 +74,5 @@ interface Mounts {
 }
 
 /** A key for a week or two is not about to expire in its first half. */
-const isExpiringSoon = (key: AccessKey, expires: number, now: number): boolean =>
-  filterExpiringAccessKeys([key], Math.min(EXPIRY_WARNING_DAYS, (expires - key.created) / 2 / DAY_MS), now).length > 0;
+const isExpiringSoon = (key: ApiKey, expires: number, now: number): boolean =>
+  filterExpiringApiKeys([key], Math.min(EXPIRY_WARNING_DAYS, (expires - key.created) / 2 / DAY_MS), now).length > 0;

@@ -1,7 +1,7 @@
 import type { Config } from '../../config/config.ts';
-import { resolveNodeAuth } from '../../config/wallets.ts';
+import { resolveMpcNodeAuth } from '../../config/wallets.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { buildNodeResources } from '../../wallet/setup/node-vault-resources.ts';
+import { buildMpcNodeVaultResources } from '../../wallet/setup/node-vault-resources.ts';
 import type { WatchRuleContext } from '../create-rules.ts';
 
 /** `quorate db setup` names what it makes so, whatever its file says. */
@@ -15,7 +15,7 @@ export function buildWatchRuleContext(config: Config | undefined): WatchRuleCont
     const own = Object.entries(nodes).flatMap(([node, described]) => {
       const prefix = described.namespace === undefined ? '' : `${described.namespace}/`;
       for (const path of listNodeResourcePaths(wallet, node, described)) written.add(`${prefix}${path}`);
-      return resolveNodeAuth(wallet, node, described)?.role ?? [];
+      return resolveMpcNodeAuth(wallet, node, described)?.role ?? [];
     });
     // Where a node's login is not described, any role may be its own.
     if (own.length === Object.keys(nodes).length) roles.set(wallet, own);
@@ -36,7 +36,7 @@ function listNodeResourcePaths(
   described: Config['wallets'][string]['nodes'][string],
 ): string[] {
   try {
-    return buildNodeResources(wallet, node, described).map(({ path }) => path);
+    return buildMpcNodeVaultResources(wallet, node, described).map(({ path }) => path);
   } catch (error) {
     // Such a role is no role that a setup could have written.
     if (isQuorateError(error, 'policy')) return [];

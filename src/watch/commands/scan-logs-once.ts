@@ -5,9 +5,9 @@ import { formatCount } from '../../core/text-layout.ts';
 import type { AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
 import {
   describeAuditLogGaps,
-  describeLogsWithoutEntries,
+  describeLogsWithoutAuditEntries,
   type AuditLogSummary,
-  openAuditLogArguments,
+  openAuditLogsFromArguments,
   readAuditLogs,
   UNREADABLE_LOG_HINT,
 } from '../../vault/audit/read.ts';
@@ -26,7 +26,7 @@ interface Settings {
 }
 
 /** `quorate watch --once`: evaluates logs. Exits with 0 only if they had entries, all understood, and no alert. */
-export async function watchOnce(
+export async function scanAuditLogsOnce(
   context: CommandContext,
   files: readonly string[],
   judges: Omit<WatcherOptions, 'tell'>,
@@ -44,7 +44,7 @@ export async function watchOnce(
       if (alert.state === 'resolved') over.push(alert);
     },
   });
-  const inputs = openAuditLogArguments(files, context);
+  const inputs = openAuditLogsFromArguments(files, context);
   const evaluate = (timed: AuditEntryWithTimestamp, log: string): void => {
     if (from !== undefined && timed.at < from) return;
     judged += 1;
@@ -117,6 +117,6 @@ function show(
     ...formatAlertReport(alerts, output.paint),
     `${formatCount(alerts.length, 'alert', 'alerts')} in ${formatCount(lines, 'line', 'lines')} of ${formatCount(logs.length, 'log', 'logs')}`,
     ...(total('evaluated') === lines ? [] : [`Lines: ${total('evaluated')} evaluated, ${others}`]),
-    ...describeLogsWithoutEntries(logs),
+    ...describeLogsWithoutAuditEntries(logs),
   ]);
 }

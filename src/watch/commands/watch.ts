@@ -5,15 +5,15 @@ import { defineCommand } from '../../cli/command.ts';
 import type { ClusterSelection, ConnectedCluster } from '../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { Config } from '../../config/config.ts';
-import type { WatchConfig } from '../../config/watch.ts';
+import type { AuditWatchConfig } from '../../config/watch.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { withFileLock } from '../../core/files/file-lock.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
+import { openAuditLogsFromArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { formatAlertJson, formatAlertEvent } from '../alert-format.ts';
 import { AuditLogCanary } from '../audit-log-canary.ts';
 import { FindingsAwaitingCeremonyRecord, loadCeremonyRecordMatcher } from '../match-ceremony-records.ts';
-import { findUnmatchableExceptions, findUnmatchableRules } from '../check-settings.ts';
+import { findAlertExceptionsThatNeverMatch, findAlertRulesThatNeverMatch } from '../check-settings.ts';
 import { createAlertExceptionMatcher } from '../alert-exceptions.ts';
 import { ExpiringApiKeyRule } from '../expiring-api-keys.ts';
 import { followAuditLogs } from '../follow/follow.ts';
@@ -28,7 +28,7 @@ import { createApiKeyLister } from './api-keys.ts';
 import { createAlertmanagerNotifier } from './alertmanager.ts';
 import { explainBaseline } from './explain-baseline.ts';
 import { buildWatchRuleContext } from './rule-settings-from-config.ts';
-import { watchOnce } from './scan-logs-once.ts';
+import { scanAuditLogsOnce } from './scan-logs-once.ts';
 
 /** `quorate watch`: finds who touches the keys outside a ceremony, by the audit logs. */
 export const command = defineCommand({
@@ -61,7 +61,7 @@ export const command = defineCommand({
   ],
   async run(context, values, given) {
     const config = await context.config();
-    const settings: WatchConfig = config?.watch ?? {
+    const settings: AuditWatchConfig = config?.watch ?? {
       ...{ logs: [], exceptions: [], rules: [] },
       'false-alarms-a-month': 1,
     };
@@ -71,8 +71,8 @@ export const command = defineCommand({
       deadRules.push(problem);
       warn(sanitiseLogText(problem));
     };
-    findUnmatchableRules(settings.rules).forEach(reportDeadRule);
-    for (const problem of findUnmatchableExceptions(settings)) warn(problem);
+    findAlertRulesThatNeverMatch(settings.rules).forEach(reportDeadRule);
+    for (const problem of findAlertExceptionsThatNeverMatch(settings)) warn(problem);
     const judges = {
       rules: createWatchRules(buildWatchRuleContext(config), settings, reportDeadRule),
       isExpected: createAlertExceptionMatcher(settings.exceptions),
@@ -94,7 +94,11 @@ export const command = defineCommand({
     const { manual } = settings;
     if (values.once === true) {
       if (values.state !== undefined) throw new QuorateError('usage', '--state cannot be combined with --once');
-      const exit = await watchOnce(context, files, judges, { since: values.since, manual, records: config?.records });
+      const exit = await scanAuditLogsOnce(context, files, judges, {
+        since: values.since,
+        manual,
+        records: config?.records,
+      });
       return deadRules.length > 0 ? EXIT.unverified : exit;
     }
     if (values.since !== undefined) throw new QuorateError('usage', '--since needs --once');
@@ -109,7 +113,7 @@ export const command = defineCommand({
       hasLogin && cluster !== undefined ? new ExpiringApiKeyRule(createApiKeyLister(context, cluster)) : undefined;
     const alertmanager = await createAlertmanagerNotifier(settings, context);
     const stateFile = await resolveStateFile(context, values.state);
-    const logs = openAuditLogArguments(files, context).map(({ name: log }) => {
+    const logs = openAuditLogsFromArguments(files, context).map(({ name: log }) => {
       const stream = log === STDIN_LOG_NAME ? context.stdin : openNamedPipe(log);
       // An open pipe would keep the process alive.
       context.atEnd(() => stream?.destroy());

@@ -3,9 +3,9 @@ import { findDeletedLogs } from '../deleted-logs.ts';
 import type { Alert } from '../finding.ts';
 import {
   MISSING_LOG_ADVICE,
-  createLostLinesFinding,
+  createLostLogLinesFinding,
   createMissingLogFinding,
-  createUnreadableLinesFinding,
+  createUnreadableLogLinesFinding,
 } from '../missing-log-alerts.ts';
 import type { AuditLogSource } from '../rule.ts';
 import { type WatcherOptions, AuditLogWatcher } from '../watcher.ts';
@@ -132,9 +132,9 @@ export async function followAuditLogs({
 function checkLog(followed: FollowedLog, watcher: AuditLogWatcher, now: number): void {
   const { reader } = followed;
   const { log } = followed.source;
-  if (reader.takeLost()) watcher.report(createLostLinesFinding(log, now));
+  if (reader.takeLost()) watcher.report(createLostLogLinesFinding(log, now));
   const unreadable = reader.takeUnreadable();
-  if (unreadable > 0) watcher.report(createUnreadableLinesFinding(log, unreadable, now));
+  if (unreadable > 0) watcher.report(createUnreadableLogLinesFinding(log, unreadable, now));
   const { state } = reader;
   if (state === 'there') {
     if (followed.missingSince !== 0) watcher.resolve(MISSING_LOG_ADVICE.rule, log, now);

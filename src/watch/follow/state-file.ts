@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readTextFile, replaceFile } from '../../core/files/files.ts';
-import { openAlertSchema } from '../finding.ts';
+import { activeAlertSchema } from '../finding.ts';
 import type { WatcherState } from '../watcher.ts';
 import type { LogCheckpoint } from './log-file.ts';
 
@@ -11,7 +11,7 @@ const place = v.object({ head: v.object({ hash: v.string(), time: v.number() }),
 const schema = v.object({
   version: v.literal(1),
   logs: v.record(v.string(), v.object({ places: v.array(place), newest: v.number() })),
-  alerts: v.array(openAlertSchema),
+  alerts: v.array(activeAlertSchema),
   rules: v.record(v.string(), v.unknown()),
 });
 

@@ -10,7 +10,7 @@ import {
 } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   createRequestFinding,
   getNamespacedPath,
   getRequestMountPath,
@@ -18,7 +18,7 @@ import {
 } from '../rule.ts';
 import { getRequestMountType } from './classify-request.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'outside-network',
   severity: 'critical',
   why: 'A valid credential was refused at an address outside its bound CIDRs. It may have been stolen, or its holder has moved.',

@@ -1,9 +1,9 @@
 import * as v from 'valibot';
 import { type AuditEntry, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type WatchRuleAlertTemplate, createRequestFinding, stripLoginUsername, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createRequestFinding, stripLoginUsername, type WatchRule } from '../rule.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'guessing',
   severity: 'warning',
   why: 'This many failed logins indicate a brute-force attack on passwords or secret IDs, or a job with outdated credentials.',

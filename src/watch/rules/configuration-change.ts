@@ -1,17 +1,17 @@
 import { isRefusedRequest } from '../../vault/audit/entry.ts';
 import type { AlertSeverity } from '../finding.ts';
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   describeAuditedRequest,
   createRequestFinding,
   getNamespacedPath,
   type WatchRule,
 } from '../rule.ts';
 import type { ConfigurationChangeKind } from './vault-path-categories.ts';
-import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify-request.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'configuration',
   severity: 'warning',
   why: 'Policies, auth methods, roles, keys and plugins control access. An attacker who changes them can gain any access.',
@@ -38,7 +38,7 @@ const SEVERITIES: Readonly<Record<string, AlertSeverity>> = {
 export function createConfigurationChangeRule(
   findWriter: (path: string) => string | undefined = () => undefined,
 ): WatchRule {
-  const subjectFor = createChangeDeduplicationKeyBuilder();
+  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const change = classifyRequest(entry);

@@ -2,7 +2,7 @@ import type { CustomAlertRule } from '../../config/watch.ts';
 import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
 import { compilePathPatterns } from '../path-pattern.ts';
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
@@ -11,7 +11,7 @@ import {
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 
 /**
  * A rule of `quorate.yaml`, which reports the requests for some paths.
@@ -21,9 +21,9 @@ export function createCustomRule(
   { name, severity, paths, operations, why, next }: CustomAlertRule,
   warn: (problem: string) => void = () => undefined,
 ): WatchRule {
-  const advice: WatchRuleAlertTemplate = { rule: name, severity, why, next, quiet: 3600 };
+  const advice: AlertRuleTemplate = { rule: name, severity, why, next, quiet: 3600 };
   const pattern = compilePathPatterns(paths);
-  const subjectFor = createChangeDeduplicationKeyBuilder();
+  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {

@@ -1,9 +1,9 @@
-import { type WatchRuleAlertTemplate, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
 import type { KeyMaterialRequestCategory } from './vault-path-categories.ts';
-import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify-request.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'key-material',
   severity: 'critical',
   why: 'An exported key or a signed CA certificate works without the server. Data that a deleted key encrypted cannot be read.',
@@ -19,7 +19,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports that a key or a CA leaves the server or is deleted, and refused attempts. */
 export function createKeyMaterialRule(): WatchRule {
-  const subjectFor = createChangeDeduplicationKeyBuilder();
+  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const action = classifyRequest(entry);

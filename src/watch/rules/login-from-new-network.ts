@@ -2,9 +2,9 @@ import { isIPv4 } from 'node:net';
 import * as v from 'valibot';
 import { getClientIdentity, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type WatchRuleAlertTemplate, createRequestFinding, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createRequestFinding, type WatchRule } from '../rule.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'new-network',
   severity: 'warning',
   why: 'A login from a new network can mean a stolen password or secret ID, or a client that has moved.',

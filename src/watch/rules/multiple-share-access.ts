@@ -1,10 +1,10 @@
 import * as v from 'valibot';
 import { getClientIdentity } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type WatchRuleAlertTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 import type { WalletSharePathDetector } from './wallet-share-paths.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'several-shares',
   severity: 'critical',
   why: 'One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.',

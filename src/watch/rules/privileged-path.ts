@@ -1,5 +1,5 @@
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
@@ -7,11 +7,11 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { PrivilegedRequestCategory } from './vault-path-categories.ts';
-import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify-request.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'privileged-path',
   severity: 'critical',
   why: "These requests bypass policies or revocation: they read or copy the storage, revoke other clients' credentials, or create a token that outlives its creator's.",
@@ -32,7 +32,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports requests that bypass policies, and refused attempts. */
 export function createPrivilegedPathRule(): WatchRule {
-  const subjectFor = createChangeDeduplicationKeyBuilder();
+  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
   const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,

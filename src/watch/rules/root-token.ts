@@ -1,6 +1,6 @@
-import { type WatchRuleAlertTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'root-token',
   severity: 'critical',
   why: 'A root token has unlimited access and may never expire. It should not exist outside a ceremony.',

@@ -1,6 +1,6 @@
 import { getAuthRoleName } from '../../vault/audit/entry.ts';
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
@@ -9,7 +9,7 @@ import {
 } from '../rule.ts';
 import { hasMpcNodePolicy, type WalletSharePathDetector } from './wallet-share-paths.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'foreign-share',
   severity: 'critical',
   why: 'Only an MPC node itself should access its key share. An attacker with a threshold of shares can sign for the wallet.',

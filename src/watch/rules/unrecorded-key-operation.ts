@@ -2,14 +2,14 @@ import * as v from 'valibot';
 import { parseAuditedRequest, classifyKeyOperationPath } from '../../ceremony/record/audit/audited-requests.ts';
 import { LruMap } from '../lru-map.ts';
 import {
-  type WatchRuleAlertTemplate,
+  type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   createRequestFinding,
   isWriteRequest,
   type WatchRule,
 } from '../rule.ts';
 
-const ADVICE: WatchRuleAlertTemplate = {
+const ADVICE: AlertRuleTemplate = {
   rule: 'quorum-operation',
   severity: 'critical',
   why: 'A rekey, root token generation, seal or similar key operation happened outside a recorded ceremony.',
@@ -25,7 +25,7 @@ const STEP = /\/(?:(init|attempt)|update|verify)$/;
 const MAX_TRACKED_OPERATIONS = 100;
 
 /** Somebody changes the keys, or seals the servers: one alert for each operation that takes shares. */
-export function createQuorumOperationRule(): WatchRule {
+export function createUnrecordedKeyOperationRule(): WatchRule {
   /** When the last operation of each kind began. */
   const begun = new LruMap(MAX_TRACKED_OPERATIONS, v.string());
   return {

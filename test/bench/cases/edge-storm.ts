@@ -8,7 +8,7 @@ import { clientOf } from '../../support/edge-client.ts';
 import { putEdgeBefore } from '../../support/edge.ts';
 import { at } from '../../support/http.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { buildQuotaWrites } from '../../../src/edge/quotas.ts';
+import { buildRateLimitQuotaRequests } from '../../../src/edge/quotas.ts';
 
 const [NODES, ADDRESSES] = [1_000, 20];
 const TRIES = 30;
@@ -49,7 +49,7 @@ export const benchmark: Benchmark = {
       role_id: at(body, 'data', 'role_id'),
       secret_id: at(await write('auth/approle/role/node/secret-id', {}), 'data', 'secret_id'),
     };
-    for (const { path, data } of buildQuotaWrites(edge)) await write(path, data);
+    for (const { path, data } of buildRateLimitQuotaRequests(edge)) await write(path, data);
 
     let limited = 0;
     const boot = async (address: string, from: string): Promise<number> => {

@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildNodeResources } from '../../../src/wallet/setup/node-vault-resources.ts';
-import { createKvNodeStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
+import { buildMpcNodeVaultResources } from '../../../src/wallet/setup/node-vault-resources.ts';
+import { createKvShareStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { loginToPeer } from '../../../src/vault/auth/login.ts';
 import { committedDisk } from '../../wallet/shares/simulated-wallet.ts';
@@ -42,7 +42,12 @@ export const benchmark: Benchmark = {
     const setUp = async (node: (typeof fleet)[number]): Promise<void> => {
       const { wallet, auth } = node;
       const role = { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 0, 'secret-id-ttl': '24h' } as const;
-      const resources = buildNodeResources(wallet, 'north', { mount: MOUNT, network: ['127.0.0.0/8'], role, auth });
+      const resources = buildMpcNodeVaultResources(wallet, 'north', {
+        mount: MOUNT,
+        network: ['127.0.0.0/8'],
+        role,
+        auth,
+      });
       for (const { path, data, kind } of resources) {
         if (kind === 'plain' && path !== `${MOUNT}/config`) await asRoot(path, data);
         // A new mount takes nothing in for a moment.
@@ -78,7 +83,7 @@ export const benchmark: Benchmark = {
     return {
       ours: rateSide(fleet, async ({ wallet, auth, peer }) => {
         const { session } = await loginToPeer(peer, auth, { env: {}, home: folder });
-        const store = createKvNodeStore(session, MOUNT, { name: wallet, threshold: 2, nodes: new Map() });
+        const store = createKvShareStore(session, MOUNT, { name: wallet, threshold: 2, nodes: new Map() });
         if ((await store.statements()).length === 0 || (await store.envelopes()).length === 0) {
           throw new Error('there is nothing to boot from');
         }

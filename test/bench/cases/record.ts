@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { canonicalJson, NO_PREVIOUS_HASH, sha256 } from '../../../src/ceremony/record/line-format.ts';
+import { canonicalJson, FIRST_LINE_PREVIOUS_HASH, sha256 } from '../../../src/ceremony/record/line-format.ts';
 import { accepted, opened } from '../../ceremony/record/samples.ts';
 import type { Benchmark, Side } from '../case.ts';
 import { processSide, type ProcessRun } from '../process-side.ts';
@@ -42,7 +42,7 @@ function rate(run: ProcessRun): Side {
 /** What a recorder would have written, without a flush to disk for each line. */
 function chained(count: number): string {
   const lines: string[] = [];
-  let prev = NO_PREVIOUS_HASH;
+  let prev = FIRST_LINE_PREVIOUS_HASH;
   for (let seq = 1; seq <= count; seq += 1) {
     const event: RecordEvent = seq === 1 ? opened : accepted(seq % 3);
     const text = canonicalJson({ ...event, seq, time: new Date(seq * 1000).toISOString(), prev });

@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { serialiseSeparationExport } from '../../../src/separation/export-schema.ts';
+import { serialiseClusterPolicyExport } from '../../../src/separation/export-schema.ts';
 import { MadeUpCluster, rule } from '../../separation/synthetic-cluster.ts';
 import type { Benchmark } from '../case.ts';
 import { processSide } from '../process-side.ts';
@@ -21,7 +21,7 @@ export const benchmark: Benchmark = {
     const names = ['eu', 'us'];
     for (const [index, name] of names.entries()) {
       const cluster = large(name, `84980d23-701a-421c-8e95-1936219b6c5${index}`);
-      await writeFile(join(folder, `${name}.json`), serialiseSeparationExport(cluster.export));
+      await writeFile(join(folder, `${name}.json`), serialiseClusterPolicyExport(cluster.export));
     }
     const key = `ed25519:${'A'.repeat(43)}=`;
     const clusters = names.map(

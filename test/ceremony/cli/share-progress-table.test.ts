@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { formatThresholdHeading, formatShareProgressTable } from '../../../src/ceremony/cli/share-progress-table.ts';
+import {
+  formatClusterAndThresholdHeading,
+  formatShareProgressTable,
+} from '../../../src/ceremony/cli/share-progress-table.ts';
 
 const peers = (...statuses: readonly string[]) =>
   statuses.map((status, index) => ({ name: `vault-${index + 1}`, status }));
@@ -24,8 +27,8 @@ describe('formatShareProgressTable', () => {
 
 it('headLine tells what the ceremony is about', () => {
   const request = { cluster: 'prod-eu', needed: 3, shares: 5, given: 0, present: [] };
-  expect(formatThresholdHeading({ ...request, peers: peers('0/3', '0/3') })).toBe(
+  expect(formatClusterAndThresholdHeading({ ...request, peers: peers('0/3', '0/3') })).toBe(
     'prod-eu   2 peers   threshold 3 of 5',
   );
-  expect(formatThresholdHeading({ ...request, peers: peers('0/3') })).toContain('1 peer ');
+  expect(formatClusterAndThresholdHeading({ ...request, peers: peers('0/3') })).toContain('1 peer ');
 });

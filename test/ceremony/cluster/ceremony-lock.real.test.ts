@@ -5,7 +5,7 @@ import {
   checkCeremonyLock,
   readCeremonyLock,
   releaseCeremonyLock,
-  updateLockNonce,
+  writeOperationNonceToLock,
 } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
@@ -51,7 +51,7 @@ describe('the ceremony lock', () => {
     const own = claim();
     expect(await checkCeremonyLock(session)).toMatchObject({ ok: true });
     await acquireCeremonyLock(session, own);
-    await updateLockNonce(session, own, '6f1c1e0a-0000-4000-8000-000000000001');
+    await writeOperationNonceToLock(session, own, '6f1c1e0a-0000-4000-8000-000000000001');
     expect(await readCeremonyLock(session)).toMatchObject({
       kind: 'held',
       holder: { ...own, nonce: '6f1c1e0a-0000-4000-8000-000000000001' },
@@ -83,7 +83,7 @@ describe('the ceremony lock', () => {
     const holders: CeremonyLockHolder[] = [];
     await acquireCeremonyLock(session, second, { mayTakeOver: (holder) => Promise.resolve(holders.push(holder) > 0) });
     expect(holders).toMatchObject([first]);
-    expect(await codeOf(updateLockNonce(session, first, 'x'))).toBe('ceremony-locked');
+    expect(await codeOf(writeOperationNonceToLock(session, first, 'x'))).toBe('ceremony-locked');
     expect(await releaseCeremonyLock(session, first)).toBe(false);
     expect(await readCeremonyLock(session)).toMatchObject({ holder: { ceremony: second.ceremony } });
     await releaseCeremonyLock(session, second);

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { trySealEncryption } from '../../../src/ceremony/rotation/seal-encryption-check.ts';
+import { testAutoUnsealEncryption } from '../../../src/ceremony/rotation/seal-encryption-check.ts';
 import { PEER_FILES, replaceSealStanzas } from '../../../src/local-cluster/cluster-files.ts';
 import { administrate, handIn, invitationTo, joinWith, layApart, tryToJoin } from '../../support/remote-custodians.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
@@ -85,7 +85,7 @@ describe('an auto-unseal cluster', () => {
   });
 
   it('is not sealed once its key service fails, although the seal worked before', async () => {
-    expect(await trySealEncryption(sessionAt(live))).toEqual({ result: 'encrypts' });
+    expect(await testAutoUnsealEncryption(sessionAt(live))).toEqual({ result: 'encrypts' });
     await allow();
     const refused = await desk.run('seal');
     expect([errorCode(refused), await standings(live)]).toEqual(['preflight-failed', [OPEN]]);

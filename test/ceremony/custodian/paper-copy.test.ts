@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { renderPaperCopy } from '../../../src/ceremony/custodian/paper-copy.ts';
+import { renderSharePaperCopy } from '../../../src/ceremony/custodian/paper-copy.ts';
 import { parseShare, encodeShareAsHex } from '../../../src/ceremony/shares/share.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { sampleText } from '../roster/samples.ts';
@@ -10,7 +10,7 @@ const SHARE = sampleText(1);
 /** The holder's name has 44 letters, so it is valid base64 for 33 bytes. */
 const FACTS = { cluster: 'prod-eu/team/a', generation: 2, holder: `Alice ${'e'.repeat(39)}` };
 
-const render = (hex: string): string => renderPaperCopy(new Secret(Buffer.from(hex, 'hex')), FACTS).exposeText();
+const render = (hex: string): string => renderSharePaperCopy(new Secret(Buffer.from(hex, 'hex')), FACTS).exposeText();
 const readLines = (hex: string): string[] => [...render(hex).matchAll(/^ +\d: (.*)$/gm)].map(([, line = '']) => line);
 const parse = (text: string, single = false): string =>
   encodeShareAsHex(parseShare(Secret.fromText(text), { single })).exposeText();

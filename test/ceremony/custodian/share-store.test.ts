@@ -6,7 +6,7 @@ import { resolveCustodianHome } from '../../../src/ceremony/custodian/home-folde
 import { buildShareInventory } from '../../../src/ceremony/custodian/share-state.ts';
 import {
   findCustodianShare,
-  markStoredSharesAsActivated,
+  markStoredSharesListedInRoster,
   saveLastCeremonyRoster,
   readCustodianShareStore,
   saveCustodianShare,
@@ -154,7 +154,7 @@ describe('states', () => {
   it('do not call a share old that a newer roster lists', async () => {
     const first = initialise('01');
     await save(2, '02');
-    await markStoredSharesAsActivated(home, rotate(first, '02'));
+    await markStoredSharesListedInRoster(home, rotate(first, '02'));
     expect(await states(first)).toEqual(['unknown']);
   });
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   listRecordedCeremonies,
-  removeRecordOfNoOpCeremony,
+  deleteRecordIfNothingHappened,
   findUnfinishedKeyChangeCeremony,
 } from '../../../src/ceremony/engine/ceremony-history.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
@@ -83,15 +83,15 @@ describe('records', () => {
     const folder = await attempt(events);
     expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'nothing happened' });
     await writeFile(join(folder, 'report.html'), '');
-    expect(await removeRecordOfNoOpCeremony(folder)).toBe(false);
+    expect(await deleteRecordIfNothingHappened(folder)).toBe(false);
     await rm(join(folder, 'report.html'));
-    expect(await removeRecordOfNoOpCeremony(folder)).toBe(true);
+    expect(await deleteRecordIfNothingHappened(folder)).toBe(true);
     await expect(access(folder)).rejects.toThrow();
   });
 
   it.each(Object.entries(SOMETHING))('of %s stay, and can be resumed', async (_, events) => {
     const folder = await attempt(events);
-    expect(await removeRecordOfNoOpCeremony(folder)).toBe(false);
+    expect(await deleteRecordIfNothingHappened(folder)).toBe(false);
     expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'unfinished' });
   });
 

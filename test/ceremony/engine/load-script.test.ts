@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { checkNewCustodiansHaveSshKeys } from '../../../src/ceremony/rotation/preflight.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
 import {
-  listScriptCustodians,
-  checkPlaceholderSshKeys,
+  listCeremonyScriptCustodians,
+  checkNoPlaceholderSshKeys,
   loadCeremonyScript,
   addRosterSshKeys,
 } from '../../../src/ceremony/engine/load-script.ts';
@@ -98,19 +98,19 @@ describe('try-seal in a script that migrates a seal', () => {
   });
 });
 
-describe('checkPlaceholderSshKeys', () => {
+describe('checkNoPlaceholderSshKeys', () => {
   it.each(['init', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal'])(
     'names everybody whose SSH key is still that of the template %s',
     async (kind) => {
       const { text, file } = await readCeremonyTemplate(kind);
       const named = text.match(/SHA256:A{40}/g) ?? [];
-      const [finding, ...more] = checkPlaceholderSshKeys((await loadCeremonyScript(text, file)).script);
+      const [finding, ...more] = checkNoPlaceholderSshKeys((await loadCeremonyScript(text, file)).script);
       expect(more).toEqual([]);
       expect(finding).toMatchObject({ code: 'ssh-key', severity: 'error' });
       expect(finding?.message.split(',')).toHaveLength(named.length);
 
       const mended = text.replaceAll(/SHA256:A{42}/g, `SHA256:${'bC3'.repeat(14)}`);
-      expect(checkPlaceholderSshKeys((await loadCeremonyScript(mended, file)).script)).toEqual([]);
+      expect(checkNoPlaceholderSshKeys((await loadCeremonyScript(mended, file)).script)).toEqual([]);
     },
   );
 });
@@ -124,7 +124,7 @@ describe('the custodians of a script without their SSH keys', () => {
   };
 
   it('keep those that the roster has, unless the script names others', () => {
-    const known = listScriptCustodians(addRosterSshKeys(script, roster));
+    const known = listCeremonyScriptCustodians(addRosterSshKeys(script, roster));
     expect(known.map(({ name, ssh }) => [name, ssh?.fingerprint])).toEqual([
       ['Alice', old],
       ['Bo', other],
@@ -134,7 +134,7 @@ describe('the custodians of a script without their SSH keys', () => {
   });
 
   it('are named before anything starts where they have to sign', () => {
-    const custodians = listScriptCustodians(addRosterSshKeys(script, roster));
+    const custodians = listCeremonyScriptCustodians(addRosterSshKeys(script, roster));
     expect(checkNewCustodiansHaveSshKeys({}, custodians)).toEqual([]);
     const remote = {} as RemoteCustodians;
     expect(checkNewCustodiansHaveSshKeys({ remote }, custodians)).toMatchObject([

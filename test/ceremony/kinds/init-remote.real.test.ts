@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
 import { readRecord } from '../../../src/ceremony/record/read.ts';
-import { buildCustodianTokenRoleWrites } from '../../../src/ceremony/remote/custodian-token-role.ts';
+import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony/remote/custodian-token-role.ts';
 import { openAuditLog } from '../../../src/vault/audit/read.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';
@@ -39,7 +39,7 @@ it('writes the ticket role, gives the ceremony login its policy, and ties the wr
   const found = audit.calls.filter(({ state }) => state === 'found').map(({ request }) => request);
   expect(found).toEqual(
     expect.arrayContaining(
-      buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).map(({ path }) => `POST ${path}`),
+      buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount).map(({ path }) => `POST ${path}`),
     ),
   );
   expect(audit.others).toEqual([]);

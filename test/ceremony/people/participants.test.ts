@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { buildCustodianEvents, findUnlistedCustodians } from '../../../src/ceremony/people/participants.ts';
+import { buildCustodianEvents, findCustodiansMissingFromScript } from '../../../src/ceremony/people/participants.ts';
 
 const SSH = `SHA256:${'a'.repeat(43)}`;
 const PGP = 'A'.repeat(40);
@@ -48,13 +48,13 @@ it('names each custodian who gave a share once, with the keys beside that very s
     accepted('Bo', `${'1'.repeat(63)}2`),
     accepted(undefined),
   ];
-  expect(findUnlistedCustodians(lines, [other, ours])).toEqual([
+  expect(findCustodiansMissingFromScript(lines, [other, ours])).toEqual([
     { event: 'participant', role: 'custodian', name: 'Alice', pgp: PGP, ssh: SSH },
   ]);
 });
 
 it('takes no key from a roster that does not have that share', () => {
-  expect(findUnlistedCustodians([accepted('Alice', '3'.repeat(64)), accepted('Zoë')], [ours])).toEqual([
+  expect(findCustodiansMissingFromScript([accepted('Alice', '3'.repeat(64)), accepted('Zoë')], [ours])).toEqual([
     { event: 'participant', role: 'custodian', name: 'Alice' },
     { event: 'participant', role: 'custodian', name: 'Zoë' },
   ]);

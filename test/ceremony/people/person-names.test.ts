@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { isSafeRelativePath } from '../../../src/ceremony/record/folder.ts';
-import { toSignatureFileStem } from '../../../src/ceremony/record/participants.ts';
+import { toSignatureFileBaseName } from '../../../src/ceremony/record/participants.ts';
 import { slugifyPersonName, personNameSchema } from '../../../src/ceremony/engine/script-schema.ts';
 
 const NAMES = [
@@ -22,9 +22,9 @@ describe('a name', () => {
     for (const typed of [composed, name.normalize('NFD'), composed.replace(' ', '\u00a0').replace("'", '\u2019')]) {
       expect(v.parse(personNameSchema, typed)).toBe(composed);
       expect(slugifyPersonName(typed)).toBe(slugifyPersonName(composed));
-      expect(toSignatureFileStem(typed)).toBe(toSignatureFileStem(composed));
+      expect(toSignatureFileBaseName(typed)).toBe(toSignatureFileBaseName(composed));
     }
-    for (const file of [slugifyPersonName(name), toSignatureFileStem(name)])
+    for (const file of [slugifyPersonName(name), toSignatureFileBaseName(name)])
       expect(isSafeRelativePath(`issued/${file}.pgp`)).toBe(true);
   });
 
@@ -37,7 +37,7 @@ describe('a name', () => {
     ['\u212bsa', 'asa', 'åsa'],
   ])('keeps the names of its files: %s', (name, file, signer) => {
     expect(slugifyPersonName(name)).toBe(file);
-    expect(toSignatureFileStem(name)).toBe(signer);
+    expect(toSignatureFileBaseName(name)).toBe(signer);
   });
 
   it('without marks stays as an older roster has it', () => {
@@ -46,7 +46,7 @@ describe('a name', () => {
 
   it('is not taken for another one that has other vowels', () => {
     expect(new Set(['मीना', 'मोना', 'मन'].map(slugifyPersonName)).size).toBe(3);
-    expect(new Set(['मीना', 'मोना', 'मन'].map(toSignatureFileStem)).size).toBe(3);
+    expect(new Set(['मीना', 'मोना', 'मन'].map(toSignatureFileBaseName)).size).toBe(3);
   });
 
   it.each([

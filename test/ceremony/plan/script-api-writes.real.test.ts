@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { applyScriptApiWrites, type ApiWrite } from '../../../src/ceremony/plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites, type ApiWrite } from '../../../src/ceremony/plan/script-api-writes.ts';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import { validateRecordLine } from '../../../src/ceremony/record/line-format.ts';
@@ -87,13 +87,13 @@ describe('first writes', () => {
 
   it('are made once, and found as they were written when they are made again', async () => {
     const first = room();
-    await applyScriptApiWrites(first.run, session(), WRITES);
+    await applyCeremonyScriptApiWrites(first.run, session(), WRITES);
     expect(names(first.events)).toEqual(WRITES.map(() => 'write'));
     const fields = first.events.map((one) => (one.event === 'write' ? one.fields : []));
     expect(fields[4]).toEqual(Object.keys(WRITES[4]?.data ?? {}).sort());
 
     const again = room();
-    await applyScriptApiWrites(again.run, session(), WRITES);
+    await applyCeremonyScriptApiWrites(again.run, session(), WRITES);
     expect(names(again.events)).toEqual(WRITES.map(() => 'note'));
 
     const written = JSON.stringify([...first.events, ...again.events]);
@@ -115,7 +115,7 @@ describe('first writes', () => {
       const token = live().rootToken;
       await callPeer(live().cluster, 0, 'POST', write.path, { token, body });
       const { run, events } = room();
-      await applyScriptApiWrites(run, session(), [write]);
+      await applyCeremonyScriptApiWrites(run, session(), [write]);
       expect(names(events), JSON.stringify(body)).toEqual(['write']);
     }
   });
@@ -125,9 +125,9 @@ describe('first writes', () => {
     const body = { policy: 'path "secret/*" { capabilities = ["list"] }' };
     for (const agree of [true, false]) {
       const { run, events, asked } = room(agree);
-      await applyScriptApiWrites(run, session(), [write]);
+      await applyCeremonyScriptApiWrites(run, session(), [write]);
       await callPeer(live().cluster, 0, 'PUT', write.path, { token: live().rootToken, body });
-      await applyScriptApiWrites(run, session(), [write]);
+      await applyCeremonyScriptApiWrites(run, session(), [write]);
       expect(asked).toHaveLength(1);
       expect(names(events).at(-1)).toBe(agree ? 'exception' : 'write');
       await callPeer(live().cluster, 0, 'DELETE', write.path, { token: live().rootToken });
@@ -137,21 +137,23 @@ describe('first writes', () => {
   it('fail when the mount is of another type, and when the server says no', async () => {
     const { run } = room();
     expect(
-      await codeOf(applyScriptApiWrites(run, session(), [{ path: 'sys/auth/approle', data: { type: 'cert' } }])),
+      await codeOf(
+        applyCeremonyScriptApiWrites(run, session(), [{ path: 'sys/auth/approle', data: { type: 'cert' } }]),
+      ),
     ).toBe('server-error');
-    expect(await codeOf(applyScriptApiWrites(run, session(), [{ path: 'nowhere/at/all', data: { a: 1 } }]))).toBe(
-      'server-error',
-    );
+    expect(
+      await codeOf(applyCeremonyScriptApiWrites(run, session(), [{ path: 'nowhere/at/all', data: { a: 1 } }])),
+    ).toBe('server-error');
     const [peer] = peersOf(live().cluster);
     const stranger = peer?.session(Secret.fromText('s.AAAAAAAAAAAAAAAAAAAAAAAA'));
     if (stranger === undefined) throw new Error('no peer');
-    expect(await codeOf(applyScriptApiWrites(run, stranger, WRITES.slice(3, 4)))).toBe('denied');
+    expect(await codeOf(applyCeremonyScriptApiWrites(run, stranger, WRITES.slice(3, 4)))).toBe('denied');
   });
 
   it('fail when the server does not keep what was written', async () => {
     const { run } = room();
     const lost = { path: 'sys/policies/acl/MiXeD', data: { name: 'other', policy: POLICY } };
-    expect(await codeOf(applyScriptApiWrites(run, session(), [lost]))).toBe('server-response');
+    expect(await codeOf(applyCeremonyScriptApiWrites(run, session(), [lost]))).toBe('server-response');
   });
 });
 
@@ -169,14 +171,14 @@ describeOn('vault')('first writes on HashiCorp Vault', () => {
       { path: 'auth/ldap/groups/VaultAdminsProductionEurope2', data: { policies: 'reader' } },
     ];
     const first = room();
-    await applyScriptApiWrites(first.run, session, writes);
+    await applyCeremonyScriptApiWrites(first.run, session, writes);
     expect(names(first.events)).toEqual(writes.map(() => 'write'));
     const again = room();
-    await applyScriptApiWrites(again.run, session, writes);
+    await applyCeremonyScriptApiWrites(again.run, session, writes);
     expect(names(again.events)).toEqual(writes.map(() => 'note'));
     expect(
       await codeOf(
-        applyScriptApiWrites(again.run, session, [
+        applyCeremonyScriptApiWrites(again.run, session, [
           { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'other.log' } } },
         ]),
       ),

@@ -2,7 +2,7 @@ import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind
 import type {
   ShareSubmissionResponse,
   QuorumOperation,
-  QuorumStatus,
+  ShareSubmissionProgress,
 } from '../../../src/ceremony/quorum/quorum-operation-types.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Share } from '../../../src/ceremony/shares/share.ts';
@@ -24,7 +24,7 @@ export class FakeOperation implements QuorumOperation {
   readonly faults: (Fault | undefined)[];
   leads = true;
   nonce = 'a-nonce-1';
-  state: QuorumStatus['state'] = 'collecting';
+  state: ShareSubmissionProgress['state'] = 'collecting';
   counted: string[] = [];
   readonly required: number;
 
@@ -45,7 +45,7 @@ export class FakeOperation implements QuorumOperation {
     this.vanishes = vanishes;
   }
 
-  status(): Promise<QuorumStatus> {
+  status(): Promise<ShareSubmissionProgress> {
     if (!this.leads) return Promise.reject(new QuorateError('leader-changed', 'vault-1 no longer leads'));
     const { state, nonce, required, counted } = this;
     return Promise.resolve({ state, nonce, progress: counted.length, required });

@@ -1,7 +1,11 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { bytesToPgpWords, digestToPgpWords, matchesDigest } from '../../../src/ceremony/record/pgp-word-list.ts';
+import {
+  bytesToPgpWords,
+  digestToPgpWords,
+  matchesDigestAsHexOrWords,
+} from '../../../src/ceremony/record/pgp-word-list.ts';
 
 const all = Uint8Array.from({ length: 256 }, (_, index) => index);
 const even = bytesToPgpWords(Uint8Array.from({ length: 512 }, (_, index) => index >> 1)).filter((_, i) => i % 2 === 0);
@@ -37,10 +41,10 @@ describe('comparing a digest', () => {
       fc.property(digest, (head) => {
         const words = digestToPgpWords(head);
         expect(words).toHaveLength(32);
-        expect(matchesDigest(head, head)).toBe(true);
-        expect(matchesDigest(head.slice(7).toUpperCase(), head)).toBe(true);
-        expect(matchesDigest(` ${words.join('  ').toUpperCase()}\n`, head)).toBe(true);
-        expect(matchesDigest(words.join(', '), head)).toBe(true);
+        expect(matchesDigestAsHexOrWords(head, head)).toBe(true);
+        expect(matchesDigestAsHexOrWords(head.slice(7).toUpperCase(), head)).toBe(true);
+        expect(matchesDigestAsHexOrWords(` ${words.join('  ').toUpperCase()}\n`, head)).toBe(true);
+        expect(matchesDigestAsHexOrWords(words.join(', '), head)).toBe(true);
       }),
     );
   });
@@ -49,13 +53,13 @@ describe('comparing a digest', () => {
     fc.assert(
       fc.property(digest, digest, (head, other) => {
         fc.pre(head !== other);
-        expect(matchesDigest(other, head)).toBe(false);
-        expect(matchesDigest(digestToPgpWords(other).join(' '), head)).toBe(false);
-        expect(matchesDigest(digestToPgpWords(head).slice(0, 31).join(' '), head)).toBe(false);
-        expect(matchesDigest(head.slice(0, -1), head)).toBe(false);
+        expect(matchesDigestAsHexOrWords(other, head)).toBe(false);
+        expect(matchesDigestAsHexOrWords(digestToPgpWords(other).join(' '), head)).toBe(false);
+        expect(matchesDigestAsHexOrWords(digestToPgpWords(head).slice(0, 31).join(' '), head)).toBe(false);
+        expect(matchesDigestAsHexOrWords(head.slice(0, -1), head)).toBe(false);
       }),
     );
-    expect(matchesDigest('', 'none')).toBe(false);
-    expect(matchesDigest('none', 'none')).toBe(false);
+    expect(matchesDigestAsHexOrWords('', 'none')).toBe(false);
+    expect(matchesDigestAsHexOrWords('none', 'none')).toBe(false);
   });
 });

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
 import {
   findCustodianKeysByFingerprint,
   loadCustodianTokenEncryptionKeys,
@@ -64,7 +64,7 @@ it("finds the keys of a ceremony's holders and custodians, and prefers the scrip
   await put(join(base, 'scripts', 'keys', 'cleo.asc'), cleo.publicKey);
   await put(join(base, 'scripts', 'new-alice.asc'), alice.publicKey);
   const custodians = [{ name: 'Alice Example', pgp: { file: 'new-alice.asc', fingerprint: alice.fingerprint } }];
-  await put(join(base, 'record', SCRIPT_FILE), renderYaml({ ceremony: 'rotate-root-key', custodians }));
+  await put(join(base, 'record', CEREMONY_SCRIPT_FILE), renderYaml({ ceremony: 'rotate-root-key', custodians }));
   const plain = rosterOf(
     ['01', '02', '03'].map((x) => 'ab'.repeat(32) + x),
     { cluster: 'prod', threshold: 2 },

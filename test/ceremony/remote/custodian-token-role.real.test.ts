@@ -4,7 +4,7 @@ import {
   REMOTE_CEREMONY_POLICY,
   CUSTODIAN_TOKEN_ROLE,
   CUSTODIAN_TOKEN_TTL_SECONDS,
-  buildCustodianTokenRoleWrites,
+  buildCustodianTokenRoleAndPolicyRequests,
 } from '../../../src/ceremony/remote/custodian-token-role.ts';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
@@ -53,7 +53,7 @@ describe.each([
     live = await start();
     await ceremonyToken(live);
     const root = live.rootToken;
-    for (const { path, data } of buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount))
+    for (const { path, data } of buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount))
       await succeed(root, 'POST', path, data);
     const role = 'auth/approle/role/ceremony';
     await succeed(root, 'POST', role, { token_policies: ['ceremony', REMOTE_CEREMONY_POLICY], token_ttl: '15m' });
@@ -103,7 +103,7 @@ describe.each([
       ['POST', 'auth/token/create', {}],
       ['POST', 'auth/token/create-orphan', {}],
       ['POST', 'auth/token/roles/other', {}],
-      ...buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).flatMap(
+      ...buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount).flatMap(
         ({ path, data }) =>
           [
             ['POST', path, data],

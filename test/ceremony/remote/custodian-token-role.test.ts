@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
-import { buildCustodianTokenRoleWrites } from '../../../src/ceremony/remote/custodian-token-role.ts';
+import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony/remote/custodian-token-role.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 
 it('ships a root token plan with the same writes as an init', async () => {
   const { text, file } = await readCeremonyTemplate('remote-custodians');
   const { script } = await loadCeremonyScript(text, file);
-  const writes = buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one) => ({
+  const writes = buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount).map((one) => ({
     action: 'write',
     ...one,
   }));

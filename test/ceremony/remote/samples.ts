@@ -1,7 +1,7 @@
 import {
   type CeremonyInvitation,
   hashCeremonyInvitation,
-  hashInvitationScript,
+  hashCeremonyScriptInInvitation,
 } from '../../../src/ceremony/remote/invitation.ts';
 import type { CustodianReceiptBody } from '../../../src/ceremony/remote/custodian-receipt.ts';
 
@@ -39,7 +39,7 @@ export function aReceipt(
   return {
     receipt: 1,
     ceremony: invitation.ceremony,
-    script: hashInvitationScript(invitation),
+    script: hashCeremonyScriptInInvitation(invitation),
     invitation: hashCeremonyInvitation(invitation),
     step: invitation.step.id,
     give: invitation.task.give,

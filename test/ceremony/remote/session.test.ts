@@ -18,9 +18,12 @@ import {
   type CeremonySessionSigningKey,
 } from '../../../src/ceremony/remote/session-signing-key.ts';
 import { writeExchangeFolderFile } from '../../../src/ceremony/remote/exchange-folder.ts';
-import { renderStatusMessage, type CeremonyStatusMessage } from '../../../src/ceremony/remote/status-message.ts';
 import {
-  buildShareSubmissionTurnRequest,
+  renderCeremonyStatusMessage,
+  type CeremonyStatusMessage,
+} from '../../../src/ceremony/remote/status-message.ts';
+import {
+  buildRequestToJoinShareQueue,
   ShareSubmissionQueue,
 } from '../../../src/ceremony/remote/share-submission-queue.ts';
 import { Secret } from '../../../src/core/secret.ts';
@@ -95,14 +98,14 @@ describe('the inbox', () => {
   it('ignores a replayed status', () => {
     const { key, inbox, first } = prepare();
     const [open, closed] = [statusOf(key, first, 'collecting'), statusOf(key, first, 'working')];
-    for (const one of [closed, open]) inbox.add(renderStatusMessage(one));
+    for (const one of [closed, open]) inbox.add(renderCeremonyStatusMessage(one));
     expect(inbox.isOpen(first)).toBe(false);
   });
 
   it('ignores a status that was changed, or signed with another key', () => {
     const { key, inbox, first } = prepare();
-    inbox.add(renderStatusMessage({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
-    inbox.add(renderStatusMessage(statusOf(createCeremonySessionSigningKey(), first, 'complete')));
+    inbox.add(renderCeremonyStatusMessage({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
+    inbox.add(renderCeremonyStatusMessage(statusOf(createCeremonySessionSigningKey(), first, 'complete')));
     expect(inbox.status(first)).toBeUndefined();
   });
 
@@ -118,7 +121,7 @@ describe('the inbox', () => {
   it('finds no running ceremony in a folder whose last one is complete', () => {
     const { key, inbox, first } = prepare();
     expect(inbox.running()).toEqual(first);
-    inbox.add(renderStatusMessage(statusOf(key, first, 'complete')));
+    inbox.add(renderCeremonyStatusMessage(statusOf(key, first, 'complete')));
     expect(inbox.running()).toBeUndefined();
   });
 });
@@ -128,7 +131,7 @@ describe('turns', () => {
   const invitation = signed(key);
   const requested = (...names: readonly string[]): ShareSubmissionQueue => {
     const turns = new ShareSubmissionQueue(invitation, ['Alice', 'Bo', 'Cleo']);
-    for (const name of names) turns.request(`${buildShareSubmissionTurnRequest(invitation, name)}\n`);
+    for (const name of names) turns.request(`${buildRequestToJoinShareQueue(invitation, name)}\n`);
     return turns;
   };
 
@@ -147,7 +150,7 @@ describe('turns', () => {
 
   it('are not granted for another invitation, or to a stranger', () => {
     const turns = requested('Mallory');
-    turns.request(buildShareSubmissionTurnRequest(signed(key), 'Alice'));
+    turns.request(buildRequestToJoinShareQueue(signed(key), 'Alice'));
     expect(turns.grant([], 2)).toBe(false);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   verifyCustodianReceipt,
-  isLateCustodianReceipt,
+  isReceiptForEarlierInvitation,
   type AuthorisedReceiptSigner,
 } from '../../../src/ceremony/remote/verify-custodian-receipt.ts';
 import { INVITATION_SENT_RECORD_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
@@ -92,7 +92,7 @@ describe('a receipt for an invitation that is over', () => {
   const before = anInvitation({ task: { give: 'rotation', nonce, purpose: 'rotate-root-key', use: 'rotation' } });
   const bytes = new TextEncoder().encode('as it was signed');
   const late = (body: CustodianReceiptBody, key: string | undefined = KEY, run = runOf(before, invitation)): boolean =>
-    isLateCustodianReceipt(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
+    isReceiptForEarlierInvitation(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
 
   it('is late, where it is of this ceremony and by whom it says', () => {
     expect(late(aReceipt(before))).toBe(true);

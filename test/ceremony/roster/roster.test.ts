@@ -5,10 +5,10 @@ import {
   type ShareValidationOptions,
 } from '../../../src/ceremony/roster/validate-share.ts';
 import {
-  createEnrollmentClaim,
+  createCustodianEnrollment,
   mergeEnrollmentsIntoRoster,
-  parseEnrollmentClaimFile,
-  renderEnrollmentClaimFile,
+  parseCustodianEnrollmentFile,
+  renderCustodianEnrollmentFile,
   createRosterFromEnrollments,
 } from '../../../src/ceremony/roster/enrollment-files.ts';
 import {
@@ -238,13 +238,13 @@ describe('generations', () => {
 
 describe('claims', () => {
   const claim = (number: number, holder = entry(number).holder, cluster = 'prod-eu') =>
-    createEnrollmentClaim(sample(number), { cluster, holder });
+    createCustodianEnrollment(sample(number), { cluster, holder });
   const of = { shares: 3, threshold: 2, seal: 'shamir' } as const;
 
   test('travel as a file that holds no share', () => {
-    const text = renderEnrollmentClaimFile(claim(1));
+    const text = renderCustodianEnrollmentFile(claim(1));
     expect(text).not.toContain(sampleText(1).slice(0, 16));
-    expect(parseEnrollmentClaimFile(text, 'bo.yaml')).toMatchObject({
+    expect(parseCustodianEnrollmentFile(text, 'bo.yaml')).toMatchObject({
       cluster: 'prod-eu',
       share: { holder: 'Bo Example', status: 'claimed', x: '11' },
     });
@@ -253,8 +253,8 @@ describe('claims', () => {
   test('that say proved are refused', () => {
     expect(
       codeOf(() =>
-        parseEnrollmentClaimFile(
-          renderEnrollmentClaimFile(claim(1)).replace(
+        parseCustodianEnrollmentFile(
+          renderCustodianEnrollmentFile(claim(1)).replace(
             'status: claimed',
             'status: proved\n  proved-at: 2027-01-12T10:04:31Z',
           ),

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { StorageEntryParser, MAX_ENTRY_BYTES } from '../../../src/ceremony/snapshot/storage-entries.ts';
+import { StorageEntryParser, MAX_STORAGE_ENTRY_BYTES } from '../../../src/ceremony/snapshot/storage-entries.ts';
 import { inspectSnapshot, type SnapshotMetadata } from '../../../src/ceremony/snapshot/inspect.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
 import { MalformedProtobufError, encodeProtobuf } from '../../../src/core/protobuf.ts';
@@ -106,7 +106,7 @@ describe('StorageEntryParser', () => {
   });
 
   it('refuses an entry above the limit before it has read it', () => {
-    const length = encodeProtobuf([1, MAX_ENTRY_BYTES + 1]).subarray(1);
+    const length = encodeProtobuf([1, MAX_STORAGE_ENTRY_BYTES + 1]).subarray(1);
     expect(() => [...new StorageEntryParser().push(length)]).toThrow(MalformedProtobufError);
   });
 });

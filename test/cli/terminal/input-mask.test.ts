@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ExpectedPromptInput } from '../../../src/cli/terminal/terminal.ts';
 import {
-  createHiddenAnswerHistory,
+  createEnteredSecretHistory,
   createVisibleInputLengthCheck,
   looksLikePassword,
-  checkAnswerForSecret,
+  checkPromptAnswerForSecret,
   maskInput,
 } from '../../../src/cli/terminal/input-mask.ts';
 
@@ -97,13 +97,13 @@ describe('what is seen of an answer', () => {
 });
 
 it('tells what went astray from an answer', () => {
-  const hidden = createHiddenAnswerHistory();
+  const hidden = createEnteredSecretHistory();
   hidden.add(' 4711 ');
-  expect(checkAnswerForSecret('4711', hidden)).toContain('hidden');
-  expect(checkAnswerForSecret('bag 4711', hidden)).toContain('hidden');
-  expect(checkAnswerForSecret(hex, hidden)).toContain('share');
-  expect(checkAnswerForSecret(`it is ${token}`, hidden)).toContain('token');
-  expect(checkAnswerForSecret('bag 4712', hidden)).toBeUndefined();
+  expect(checkPromptAnswerForSecret('4711', hidden)).toContain('hidden');
+  expect(checkPromptAnswerForSecret('bag 4711', hidden)).toContain('hidden');
+  expect(checkPromptAnswerForSecret(hex, hidden)).toContain('share');
+  expect(checkPromptAnswerForSecret(`it is ${token}`, hidden)).toContain('token');
+  expect(checkPromptAnswerForSecret('bag 4712', hidden)).toBeUndefined();
   expect(['x7Kp-92Lm-Qq', 'Tq8zWn4Lp1'].map(looksLikePassword)).toEqual([true, true]);
   expect(['Backup1.snap', 'Room-4B', 'ABC-1234567', 'Alice and Bo 7', '/safe/Kx7.snap'].map(looksLikePassword)).toEqual(
     Array(5).fill(false),

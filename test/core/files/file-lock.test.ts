@@ -9,7 +9,7 @@ import { openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts'
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { makeWorld } from '../../wallet/shares/simulated-wallet.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const busy = (): QuorateError => new QuorateError('node-busy', 'another is at it');
 const calm = { patience: 60_000, busy };
@@ -88,7 +88,7 @@ it('a node that is told to sign and to give up at once does one of them', { time
     const state = openNodeStateFile(await temporaryFolder(), 'treasury');
     await state.write({ committed: 0 });
     const node = { ...north.over(), state };
-    const both = [runNextRefreshStep(wallet, node), abandonEpochOrLostShare(wallet, node, 1)];
+    const both = [runNextRefreshStep(wallet, node), abandonRefreshOrLostShare(wallet, node, 1)];
     await Promise.allSettled(time % 2 === 0 ? both : both.reverse());
     const kinds = north.disk.statements.filter((one) => one.node === 'north').map(({ kind }) => kind);
     expect(kinds.filter((kind) => kind === 'commit' || kind === 'abandoned')).toHaveLength(1);

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
 import {
   type CredentialFields,
-  VARIABLE_PRESETS,
+  DATABASE_ENV_PRESETS,
   buildCredentialVariables,
 } from '../../../src/database/output/fields.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -42,7 +42,7 @@ const without = (pattern: RegExp): readonly string[] => names(callers).filter((n
 
 describe("a job's environment", () => {
   it("has nothing of the caller's that would win over PostgreSQL's variables", () => {
-    const own = buildCredentialVariables(fields('postgresql'), VARIABLE_PRESETS.pg);
+    const own = buildCredentialVariables(fields('postgresql'), DATABASE_ENV_PRESETS.pg);
     const env = jobEnvironment(callers, own);
     expect(env).toMatchObject({ PATH: '/bin', PGUSER: 'u', PGPASSWORD: 'p', PGHOST: 'db', PGSSLROOTCERT: '/ca.pem' });
     expect(names(env)).toEqual(
@@ -65,7 +65,7 @@ describe("a job's environment", () => {
   });
 
   it("has nothing that would lead MySQL's clients elsewhere", () => {
-    const env = jobEnvironment(callers, buildCredentialVariables(fields('mysql'), VARIABLE_PRESETS.mysql));
+    const env = jobEnvironment(callers, buildCredentialVariables(fields('mysql'), DATABASE_ENV_PRESETS.mysql));
     expect(env).toMatchObject({ MYSQL_HOST: 'db', MYSQL_PWD: 'p', MYSQL_TCP_PORT: '1', PGSERVICE: 'theirs' });
     expect(names(env)).not.toContain('MYSQL_UNIX_PORT');
     expect(names(env)).not.toContain('MARIADB_UNIX_PORT');
@@ -75,7 +75,7 @@ describe("a job's environment", () => {
     const redis = { engine: 'redis', ...place, database: '' } as const;
     const env = jobEnvironment(
       callers,
-      buildCredentialVariables({ username: 'u', password: 'p', target: redis }, VARIABLE_PRESETS.redis),
+      buildCredentialVariables({ username: 'u', password: 'p', target: redis }, DATABASE_ENV_PRESETS.redis),
     );
     expect(env).toMatchObject({ REDISCLI_AUTH: 'p', REDIS_URL: 'rediss://u:p@db:1/', PGSERVICE: 'theirs' });
     expect(names(env)).not.toContain('VALKEYCLI_AUTH');
@@ -87,7 +87,7 @@ describe("a job's environment", () => {
   });
 
   it('keeps what has to do with another database, or was left to the caller', () => {
-    expect(jobEnvironment(callers, buildCredentialVariables(fields('mysql'), VARIABLE_PRESETS.url))).toMatchObject(
+    expect(jobEnvironment(callers, buildCredentialVariables(fields('mysql'), DATABASE_ENV_PRESETS.url))).toMatchObject(
       callers,
     );
     const login = jobEnvironment(

@@ -2,9 +2,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
-  type RequestedOutputOptions,
+  type CredentialOutputOptions,
   assertOutputOptionsMatchDatabase,
-  VARIABLE_PRESET_NAMES,
+  DATABASE_ENV_PRESET_NAMES,
   buildDatabaseUrl,
   buildCredentialVariables,
 } from '../../../src/database/output/fields.ts';
@@ -120,7 +120,7 @@ it.each<[Partial<DatabaseAddress>, string]>([
   );
 });
 
-const isRefused = (engine: DatabaseEngine, more: Partial<RequestedOutputOptions>): boolean => {
+const isRefused = (engine: DatabaseEngine, more: Partial<CredentialOutputOptions>): boolean => {
   try {
     assertOutputOptionsMatchDatabase(engine, { presets: [], hasNames: false, ...more });
     return false;
@@ -145,7 +145,7 @@ describe.each([
   ],
 ] as const)('what is written for %s', (engine: DatabaseEngine, presets, kinds) => {
   it('is what its programs read', () => {
-    const unfit = VARIABLE_PRESET_NAMES.filter((one) => isRefused(engine, { presets: [one] }));
+    const unfit = DATABASE_ENV_PRESET_NAMES.filter((one) => isRefused(engine, { presets: [one] }));
     expect(unfit.join(' ')).toBe(presets);
     const files = ['pgpass', 'pg-service', 'my.cnf', 'json'].map((one) => `--file ${one}`);
     const formats = ['pgpass', 'my.cnf', 'url', 'env', 'github', 'yaml'].map((one) => `--format ${one}`);

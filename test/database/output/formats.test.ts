@@ -1,7 +1,7 @@
 import { parseEnv } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type CredentialFields, VARIABLE_PRESETS } from '../../../src/database/output/fields.ts';
+import { type CredentialFields, DATABASE_ENV_PRESETS } from '../../../src/database/output/fields.ts';
 import { renderCredentialText, type CredentialTextFormat } from '../../../src/database/output/formats.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
 
@@ -20,7 +20,7 @@ const fields = fc.record({ username: text, password: text, target: fc.constant(t
 /** What a reader of the format gets, or undefined where the format said that it cannot hold it. */
 function written(format: CredentialTextFormat, of: CredentialFields): string | undefined {
   try {
-    return renderCredentialText(format, of, VARIABLE_PRESETS.plain);
+    return renderCredentialText(format, of, DATABASE_ENV_PRESETS.plain);
   } catch (error) {
     if (isQuorateError(error, 'usage')) return undefined;
     throw error;

@@ -7,7 +7,7 @@ import { createCredentialFolder } from '../../../src/database/output/credential-
 import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
 import {
   type CredentialFields,
-  VARIABLE_PRESETS,
+  DATABASE_ENV_PRESETS,
   buildCredentialVariables,
 } from '../../../src/database/output/fields.ts';
 import { renderCredentialText } from '../../../src/database/output/formats.ts';
@@ -57,7 +57,7 @@ describe('psql', () => {
       await sql(`CREATE ROLE "${username}" LOGIN PASSWORD '${password.replaceAll("'", "''")}'`);
       const fields: CredentialFields = { username, password, target };
       const ask = ['-X', '-w', '-A', '-t', '-c', 'SELECT current_user'];
-      const script = `${renderCredentialText('env', fields, VARIABLE_PRESETS.pg)}psql -X -w -A -t -c "SELECT current_user"`;
+      const script = `${renderCredentialText('env', fields, DATABASE_ENV_PRESETS.pg)}psql -X -w -A -t -c "SELECT current_user"`;
       expect(run('sh', ['-c', script], {}), 'env').toBe(username);
       expect(run('psql', [...ask, renderCredentialText('url', fields, {}).trim()], {}), 'url').toBe(username);
       if (ONLY_ENV.includes(password)) continue;
@@ -96,7 +96,7 @@ describe('psql', () => {
     };
     const ask = (env: Readonly<Record<string, string>>): string =>
       run('psql', ['-X', '-w', '-A', '-t', '-c', 'SELECT current_user'], { PGCONNECT_TIMEOUT: '5', ...env });
-    expect(ask(jobEnvironment(rivals, buildCredentialVariables(fields, VARIABLE_PRESETS.pg)))).toBe('one');
+    expect(ask(jobEnvironment(rivals, buildCredentialVariables(fields, DATABASE_ENV_PRESETS.pg)))).toBe('one');
     expect(await asJob('pgpass', fields, rivals, ask)).toBe('one');
     expect(await asJob('pg-service', fields, rivals, ask)).toBe('one');
   });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { DatabaseConnectionConfig } from '../../../src/database/connection.ts';
 import {
-  compareDatabaseServers,
-  findSameAccountConnections,
-  assertAccountNotShared,
+  detectSameDatabaseServer,
+  findConnectionsSharingDatabaseAccount,
+  assertDatabaseAccountNotShared,
 } from '../../../src/database/root/shared-account.ts';
 import { parseConnectionUrl } from '../../../src/database/database-address.ts';
 import type { VaultRequester } from '../../../src/vault/kv/check-and-set.ts';
@@ -45,7 +45,7 @@ it('finds whoever has the same account, in every engine that it may see', async 
     'LIST team/db/config': false,
     'LIST sys/namespaces': { keys: ['north/'] },
   });
-  const { found, unseen } = await findSameAccountConnections(caller, connection, {});
+  const { found, unseen } = await findConnectionsSharingDatabaseAccount(caller, connection, {});
   expect(found.map(({ name }) => name)).toEqual(['database/shop', 'database/old']);
   expect(unseen).toEqual(['team/db/config', 'the namespace north/']);
 });
@@ -53,13 +53,15 @@ it('finds whoever has the same account, in every engine that it may see', async 
 it('refuses what is or may be at the same server, unless somebody says that it is not', async () => {
   const at = (host: string) => ({ name: 'team/shop', target: parseConnectionUrl(`postgresql://${host}/shop`) });
   const refused = 'database-account-unfit';
-  expect(await codeOf(() => assertAccountNotShared(connection, [at('127.0.0.1')], ['team/shop']))).toBe(refused);
-  expect(await codeOf(() => assertAccountNotShared(connection, [at('192.0.2.1')], []))).toBe(refused);
-  expect(await codeOf(() => assertAccountNotShared(connection, [{ name: 'team/shop', target: undefined }], []))).toBe(
+  expect(await codeOf(() => assertDatabaseAccountNotShared(connection, [at('127.0.0.1')], ['team/shop']))).toBe(
     refused,
   );
-  await assertAccountNotShared(connection, [at('192.0.2.1')], ['team/shop']);
-  await assertAccountNotShared(connection, [at('127.0.0.1:5433')], []);
+  expect(await codeOf(() => assertDatabaseAccountNotShared(connection, [at('192.0.2.1')], []))).toBe(refused);
+  expect(
+    await codeOf(() => assertDatabaseAccountNotShared(connection, [{ name: 'team/shop', target: undefined }], [])),
+  ).toBe(refused);
+  await assertDatabaseAccountNotShared(connection, [at('192.0.2.1')], ['team/shop']);
+  await assertDatabaseAccountNotShared(connection, [at('127.0.0.1:5433')], []);
 });
 
 const NAMES: Readonly<Record<string, readonly string[]>> = {
@@ -68,7 +70,7 @@ const NAMES: Readonly<Record<string, readonly string[]>> = {
   'other.example': ['192.0.2.6'],
 };
 const compare = (one: string, two: string): Promise<string> =>
-  compareDatabaseServers(parseConnectionUrl(one), parseConnectionUrl(two), (host) =>
+  detectSameDatabaseServer(parseConnectionUrl(one), parseConnectionUrl(two), (host) =>
     Promise.resolve(NAMES[host] ?? []),
   );
 

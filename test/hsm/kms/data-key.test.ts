@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { splitDataKey, reconstructCandidateDataKeys } from '../../../src/hsm/kms/data-key.ts';
+import { splitDataKey, combineShareSubsetsIntoDataKeys } from '../../../src/hsm/kms/data-key.ts';
 
 const key = Uint8Array.from({ length: 32 }, (_, index) => index);
 
 async function first(parts: readonly Uint8Array[], threshold: number): Promise<Uint8Array | undefined> {
-  for await (const made of reconstructCandidateDataKeys(parts, threshold)) return made;
+  for await (const made of combineShareSubsetsIntoDataKeys(parts, threshold)) return made;
   return undefined;
 }
 
@@ -32,7 +32,7 @@ describe('a data key over several tokens', () => {
     const parts = await splitDataKey(key, 3, 2);
     const wrong = Uint8Array.from(parts[0]!, (byte, index) => (index < 32 ? byte ^ 0xff : byte));
     const made: Uint8Array[] = [];
-    for await (const one of reconstructCandidateDataKeys([wrong, parts[1]!, parts[2]!], 2)) made.push(one);
+    for await (const one of combineShareSubsetsIntoDataKeys([wrong, parts[1]!, parts[2]!], 2)) made.push(one);
     expect(made).toContainEqual(key);
     expect(await first([parts[0]!, parts[0]!], 2)).toBeUndefined();
   });

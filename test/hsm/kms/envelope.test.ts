@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { reconstructCandidateDataKeys } from '../../../src/hsm/kms/data-key.ts';
+import { combineShareSubsetsIntoDataKeys } from '../../../src/hsm/kms/data-key.ts';
 import {
   decryptData,
   encryptData,
   readEnvelope,
   buildShareAad,
-  encodeWrappedShares,
+  encodeEncryptedDataKeyShares,
 } from '../../../src/hsm/kms/envelope.ts';
 import { decodeBlobInfo, encodeBlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 
@@ -33,7 +33,7 @@ const BLOB = { ciphertext: hex(CIPHERTEXT), iv: NONCE, keyId: 'any', wrappedKey:
 
 describe('a blob of format quorate-kms/1', () => {
   it('is written as it always was', () => {
-    const wrapped = encodeWrappedShares(2, SHARES);
+    const wrapped = encodeEncryptedDataKeyShares(2, SHARES);
     expect(new TextDecoder().decode(wrapped)).toBe(WRAPPED);
     const data = encryptData(DATA_KEY, new TextEncoder().encode('root key'), { nonce: NONCE, wrapped, aad: NONE });
     expect(Buffer.from(data).toString('hex')).toBe(CIPHERTEXT);
@@ -51,7 +51,7 @@ describe('a blob of format quorate-kms/1', () => {
       '53525150575655545b5a59585f5e5d5c43424140474645444b4a49484f4e4d4c01',
       'a6a7a4a5a2a3a0a1aeafacadaaaba8a9b6b7b4b5b2b3b0b1bebfbcbdbabbb8b902',
     ].map(hex);
-    for await (const key of reconstructCandidateDataKeys(parts, 2)) expect(key).toEqual(DATA_KEY);
+    for await (const key of combineShareSubsetsIntoDataKeys(parts, 2)) expect(key).toEqual(DATA_KEY);
   });
 
   it('binds the data to the list of shares and to what the server adds', () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import {
   PLUGIN_MAGIC_COOKIE,
   formatHandshakeLine,
-  readLaunchEnvironment,
+  readPluginLaunchVariables,
   generatePluginCertificate,
   readHandshake,
 } from '../../../src/hsm/kms/handshake.ts';
@@ -17,25 +17,25 @@ const SERVER = {
 
 describe('how the server launches the plugin', () => {
   it('is read from its variables', () => {
-    expect(readLaunchEnvironment(SERVER)).toEqual({
+    expect(readPluginLaunchVariables(SERVER)).toEqual({
       ...{ clientCertificate: CERTIFICATE, socketParent: undefined, multiplexField: false },
     });
     expect(
-      readLaunchEnvironment({ ...SERVER, PLUGIN_UNIX_SOCKET_DIR: '/run/bao', PLUGIN_MULTIPLEX_GRPC: 'true' }),
+      readPluginLaunchVariables({ ...SERVER, PLUGIN_UNIX_SOCKET_DIR: '/run/bao', PLUGIN_MULTIPLEX_GRPC: 'true' }),
     ).toMatchObject({
       ...{ socketParent: '/run/bao', multiplexField: true },
     });
   });
 
   it('is refused in words when it is no launch, or one of another protocol', () => {
-    expect(readLaunchEnvironment({ ...SERVER, [PLUGIN_MAGIC_COOKIE.name]: 'other' })).toEqual({
+    expect(readPluginLaunchVariables({ ...SERVER, [PLUGIN_MAGIC_COOKIE.name]: 'other' })).toEqual({
       refusal:
         'quorate-kms is a plugin, which OpenBao 2.7 and later starts for a seal. quorate hsm plugin install installs it and prints the configuration.',
     });
-    expect(readLaunchEnvironment({ ...SERVER, PLUGIN_PROTOCOL_VERSIONS: '2,3' })).toEqual({
+    expect(readPluginLaunchVariables({ ...SERVER, PLUGIN_PROTOCOL_VERSIONS: '2,3' })).toEqual({
       refusal: 'this server supports only other versions of the plugin protocol (2, 3), not 1',
     });
-    expect(readLaunchEnvironment({ ...SERVER, PLUGIN_CLIENT_CERT: '' })).toEqual({
+    expect(readPluginLaunchVariables({ ...SERVER, PLUGIN_CLIENT_CERT: '' })).toEqual({
       refusal: 'the server did not pass its certificate (PLUGIN_CLIENT_CERT), without which nobody can connect',
     });
   });

@@ -2,7 +2,10 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { openIsolatedPkcs11Library, type IsolatedPkcs11Library } from '../../../src/hsm/pkcs11/isolated-library.ts';
+import {
+  openPkcs11LibraryInChildProcess,
+  type OutOfProcessPkcs11Library,
+} from '../../../src/hsm/pkcs11/isolated-library.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { atThisEnd } from '../../support/at-end.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -12,14 +15,14 @@ import { SOFTHSM_MODULE, type SoftHsm, softHsm } from '../../support/softhsm.ts'
 import { LIMIT, waitUntil } from '../../support/wait.ts';
 
 const signal = new AbortController().signal;
-const open: IsolatedPkcs11Library[] = [];
+const open: OutOfProcessPkcs11Library[] = [];
 
 atThisEnd(() => {
   for (const library of open) library.close();
 });
 
-async function opened(path: string, env: Record<string, string>, options = {}): Promise<IsolatedPkcs11Library> {
-  const library = await openIsolatedPkcs11Library(path, { env, signal, ...options });
+async function opened(path: string, env: Record<string, string>, options = {}): Promise<OutOfProcessPkcs11Library> {
+  const library = await openPkcs11LibraryInChildProcess(path, { env, signal, ...options });
   open.push(library);
   return library;
 }
@@ -91,7 +94,7 @@ describe('a library that is broken', () => {
 
   it('does not keep Ctrl-C from working', async () => {
     const controller = new AbortController();
-    const library = await openIsolatedPkcs11Library(path, { env: {}, signal: controller.signal });
+    const library = await openPkcs11LibraryInChildProcess(path, { env: {}, signal: controller.signal });
     const asked = codeOf(library.info());
     controller.abort();
     expect(await asked).toBe('cancelled');

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { simulateBreachFixes } from '../../../src/separation/access-analysis/simulate-fixes.ts';
-import { proveSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from '../synthetic-cluster.ts';
 
 /** What is advised for each breach of two clusters. */
@@ -9,7 +9,9 @@ function advised(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): readon
   change(...clusters);
   const topology = { wallets: [goldOn(clusters)], custodians: [] };
   const exports = clusters.map((one) => one.export);
-  return simulateBreachFixes(proveSeparation(topology, exports), topology, exports).breaches.map(({ mend }) => mend);
+  return simulateBreachFixes(proveShareSeparation(topology, exports), topology, exports).breaches.map(
+    ({ mend }) => mend,
+  );
 }
 
 it('advises to revoke an old token, where no login gives as much any more', () => {

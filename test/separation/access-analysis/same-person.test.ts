@@ -5,7 +5,7 @@ import {
   groupCompatibleIdentities,
   type LoginConstraints,
   globsOverlap,
-  SamePersonNameSets,
+  NamesGroupedByPerson,
 } from '../../../src/separation/access-analysis/identity-matching.ts';
 
 const login = (name: string, marks: LoginConstraints) => ({ name, marks });
@@ -84,7 +84,7 @@ describe('logins that can be one somebody', () => {
 });
 
 it('joins names that are known to be of one, in whatever order they come', () => {
-  const names = new SamePersonNameSets();
+  const names = new NamesGroupedByPerson();
   names.join(['a', 'b']);
   names.join(['c', 'd']);
   expect(names.of('a')).not.toBe(names.of('d'));

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { checkExportAges } from '../../../src/separation/access-analysis/incomplete-export-checks.ts';
-import { proveSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
+import { checkPolicyExportAges } from '../../../src/separation/access-analysis/incomplete-export-checks.ts';
+import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
 import type { WalletTopology } from '../../../src/separation/wallet-topology.ts';
 import { euAndUs, goldOn } from '../synthetic-cluster.ts';
 
@@ -10,7 +10,7 @@ function proved(more: Partial<WalletTopology>) {
   eu.person('asmith', ['reader']);
   us.person('Alice.Smith@example.com', ['reader']);
   const custodians = ['eu', 'us'].map((cluster) => ({ cluster, namespace: '', threshold: 3, holders: [] }));
-  return proveSeparation({ wallets: [goldOn([eu, us])], custodians, ...more }, [eu.export, us.export]);
+  return proveShareSeparation({ wallets: [goldOn([eu, us])], custodians, ...more }, [eu.export, us.export]);
 }
 
 describe('a person with several names', () => {
@@ -39,7 +39,7 @@ it('an export of another cluster than quorate.yaml names proves nothing', () => 
 describe('the age of exports', () => {
   const now = Date.UTC(2027, 0, 12, 12);
   const aged = (hours: number, oldest?: number) => {
-    const { doubts, notes } = checkExportAges(
+    const { doubts, notes } = checkPolicyExportAges(
       [{ cluster: 'eu', to: new Date(now - hours * 3_600_000).toISOString() }],
       now,
       oldest,

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { ExportedEntity, ExportedToken } from '../../../src/separation/export-schema.ts';
+import type { ExportedEntity, ExportedTokenMetadata } from '../../../src/separation/export-schema.ts';
 import { omitTokensOfDeletedEntities } from '../../../src/separation/cluster-export/deleted-entity-tokens.ts';
 
-const token = (accessor: string, entity?: string): ExportedToken => ({
+const token = (accessor: string, entity?: string): ExportedTokenMetadata => ({
   ...{ accessor, namespace: '', displayName: '', path: 'auth/userpass/login/a', policies: ['strong'] },
   ...{ identityPolicies: [], externalPolicies: {}, type: 'service', ttl: 60, uses: 0 },
   ...(entity === undefined ? {} : { entity }),

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { renderSeparationHtml } from '../../../src/separation/commands/html-report.ts';
-import { proveSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
+import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
 import type { WalletTopology } from '../../../src/separation/wallet-topology.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule } from '../synthetic-cluster.ts';
 
@@ -19,7 +19,7 @@ function page(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): string {
   const topology: WalletTopology = { wallets: [{ ...wallet, nodes }], custodians };
   const exports = [eu.export, us.export];
   return renderSeparationHtml(
-    proveSeparation(topology, exports),
+    proveShareSeparation(topology, exports),
     topology,
     exports.map((one) => ({ file: `${one.cluster}.json`, sha256: 'ab'.repeat(32), export: one, signedBy: 'auditor' })),
   );

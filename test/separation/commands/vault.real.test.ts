@@ -2,7 +2,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { SeparationExport } from '../../../src/separation/export-schema.ts';
+import type { ClusterPolicyExport } from '../../../src/separation/export-schema.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
 import { PASSWORD } from '../../support/password.ts';
@@ -59,7 +59,7 @@ describeOn('vault')('a node on HashiCorp Vault', () => {
     await exportBoth();
     for (const [index, name] of NODES.entries()) {
       const text = await readFile(join(both.folder, `${name}.separation.json`), 'utf8');
-      const { tokens } = JSON.parse(text) as SeparationExport;
+      const { tokens } = JSON.parse(text) as ClusterPolicyExport;
       const exported = tokens.map(({ accessor }) => accessor);
       expect(exported).toContain(accessors[index]?.['merged']);
       expect(exported).not.toContain(accessors[index]?.['deleted']);

@@ -6,7 +6,7 @@ import {
   type NamespacedPolicyRule,
 } from '../../../src/separation/policy/acl.ts';
 import { parseAclPolicy } from '../../../src/separation/policy/parse.ts';
-import { renderRuleTemplate, renderRuleForAnyEntity } from '../../../src/separation/policy/template.ts';
+import { renderRuleTemplate, renderTemplatedRuleWithWildcards } from '../../../src/separation/policy/template.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const place = (text: string, namespace = ''): NamespacedPolicyRule[] =>
@@ -88,6 +88,6 @@ describe('templates', () => {
   });
 
   it('can be anything for somebody who is not known', () => {
-    expect(renderRuleForAnyEntity(templated!).path).toBe('mpc/data/*');
+    expect(renderTemplatedRuleWithWildcards(templated!).path).toBe('mpc/data/*');
   });
 });

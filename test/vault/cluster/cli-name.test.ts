@@ -3,16 +3,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import {
-  getVaultVariableName,
+  getVaultEnvVariableName,
   rememberServerProduct,
   detectProductFromToken,
-  resetCliDetection,
+  resetVaultOrBaoDetection,
   getVaultCliName,
 } from '../../../src/vault/cluster/cli-name.ts';
 import { readTracked, trackedFiles } from '../../structure/source-tree.ts';
 
 afterEach(() => {
-  resetCliDetection({});
+  resetVaultOrBaoDetection({});
 });
 
 it('prefers the server that answered, then the token, then the installed client, then the variables', () => {
@@ -20,10 +20,10 @@ it('prefers the server that answered, then the token, then the installed client,
   onTestFinished(() => {
     rmSync(folder, { recursive: true });
   });
-  resetCliDetection({ PATH: folder });
+  resetVaultOrBaoDetection({ PATH: folder });
   expect(getVaultCliName()).toBe('bao');
-  resetCliDetection({ PATH: folder, VAULT_ADDR: 'https://vault.example' });
-  expect([getVaultCliName(), getVaultVariableName('CACERT')]).toEqual(['vault', 'VAULT_CACERT']);
+  resetVaultOrBaoDetection({ PATH: folder, VAULT_ADDR: 'https://vault.example' });
+  expect([getVaultCliName(), getVaultEnvVariableName('CACERT')]).toEqual(['vault', 'VAULT_CACERT']);
   writeFileSync(join(folder, 'bao'), '');
   expect(getVaultCliName()).toBe('bao');
   detectProductFromToken('hvs.token');

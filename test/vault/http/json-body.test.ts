@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Secret } from '../../../src/core/secret.ts';
-import { encodeJsonBody, collectBodySecrets } from '../../../src/vault/http/json-body.ts';
+import { encodeJsonBody, collectRequestBodySecrets } from '../../../src/vault/http/json-body.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const decode = (bytes: Uint8Array): string => new TextDecoder('utf-8', { fatal: true }).decode(bytes);
@@ -44,10 +44,10 @@ describe('encodeJsonBody', () => {
   });
 });
 
-describe('collectBodySecrets', () => {
+describe('collectRequestBodySecrets', () => {
   it('finds secrets at any depth', () => {
     const [a, b] = [Secret.fromText('a'), Secret.fromText('b')];
-    expect(collectBodySecrets({ x: [1, { y: a }], z: b, n: null })).toEqual([a, b]);
-    expect(collectBodySecrets(undefined)).toEqual([]);
+    expect(collectRequestBodySecrets({ x: [1, { y: a }], z: b, n: null })).toEqual([a, b]);
+    expect(collectRequestBodySecrets(undefined)).toEqual([]);
   });
 });

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { generateKey } from 'openpgp';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { BackupConfig } from '../../../src/config/wallet-backup.ts';
+import type { WalletBackupConfig } from '../../../src/config/wallet-backup.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { createShareBackup } from '../../../src/wallet/backup/create.ts';
@@ -18,7 +18,7 @@ import {
 } from '../../../src/wallet/backup/manifest.ts';
 import { identifyPassphrasePieceOwner, decryptBackup } from '../../../src/wallet/backup/passphrase-pieces.ts';
 import { checkBackupRestorable, restoreShare } from '../../../src/wallet/backup/restore.ts';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
 import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
 import { copyOf, Crash, makeWorld, shareOf } from '../shares/simulated-wallet.ts';
@@ -36,7 +36,7 @@ async function setUp() {
     name: NAMES[at] ?? '',
     pgp: { file: at.toString(), fingerprint: publicKey.getFingerprint().toUpperCase() },
   }));
-  const config: BackupConfig = { threshold: 2, custodians, copies: [] };
+  const config: WalletBackupConfig = { threshold: 2, custodians, copies: [] };
   const readKey = (file: string) => Promise.resolve(keys[Number(file)]?.publicKey.write() ?? new Uint8Array());
   const backUp = async () => {
     const { current } = await readCommittedEpoch(wallet, north.over());
@@ -175,7 +175,9 @@ describe('a restore', () => {
       killAfter(Infinity);
       wasKilled = error instanceof Crash;
       if (wasKilled) await restoreShare(wallet, node, first.manifest, await first.open());
-      expect((await bootNode(wallet, node)).shares).toMatchObject([{ epoch: 1, share: shareOf('north', 1) }]);
+      expect((await loadSharesAtNodeBoot(wallet, node)).shares).toMatchObject([
+        { epoch: 1, share: shareOf('north', 1) },
+      ]);
     }
   });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import type { WalletStatus } from '../../../src/wallet/shares/status.ts';
-import type { LossTolerance } from '../../../src/wallet/shares/loss-tolerance.ts';
+import type { WalletLossTolerance } from '../../../src/wallet/shares/loss-tolerance.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { type SoftHsm, softHsm } from '../../support/softhsm.ts';
@@ -103,9 +103,9 @@ export class PlayedWallet {
     return startQuorate(['node', 'boot', ...args, '--exec', '--', ...program], this.#options());
   }
 
-  async status(): Promise<WalletStatus & { readonly survival: readonly LossTolerance[] }> {
+  async status(): Promise<WalletStatus & { readonly survival: readonly WalletLossTolerance[] }> {
     const { stdout } = assertDone(await this.operator('status', '--format', 'json'));
-    return JSON.parse(stdout) as WalletStatus & { survival: LossTolerance[] };
+    return JSON.parse(stdout) as WalletStatus & { survival: WalletLossTolerance[] };
   }
 
   /** @returns the arguments with which `enroll` uses the new token. */

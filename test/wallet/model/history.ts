@@ -1,9 +1,9 @@
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
-import { isEpochUncommittable, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import { isRefreshAbandonedOrContradicted, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
-import { stageRevertToEpoch } from '../../../src/wallet/shares/stage-new-share.ts';
+import { stageRevertToEarlierShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { parseSignedNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
@@ -114,7 +114,7 @@ class History {
         'abandon',
         (node) =>
           attempt(() =>
-            abandonEpochOrLostShare(platform.wallet, platform.node(node), platform.view().committed + this.#below(3)),
+            abandonRefreshOrLostShare(platform.wallet, platform.node(node), platform.view().committed + this.#below(3)),
           ),
       ],
       [0.5, 'revert', () => this.#revert()],
@@ -180,7 +180,7 @@ class History {
     const platform = this.#platform;
     const to = 1 + this.#below(platform.view().committed);
     for (const name of platform.setup.nodes)
-      await attempt(() => stageRevertToEpoch(platform.wallet, platform.node(name), to));
+      await attempt(() => stageRevertToEarlierShare(platform.wallet, platform.node(name), to));
   }
 
   async #restore(name: string): Promise<void> {
@@ -251,7 +251,7 @@ async function recover(platform: Platform): Promise<Recovery[]> {
       platform.relay([name]);
       await (backup
         ? platform.restore(backup, { goBack: true })
-        : stageRevertToEpoch(platform.wallet, platform.node(name), epoch));
+        : stageRevertToEarlierShare(platform.wallet, platform.node(name), epoch));
       used.add(backup ? 'go back' : 'revert');
     }
     await platform.settle();
@@ -262,10 +262,10 @@ async function recover(platform: Platform): Promise<Recovery[]> {
 /** `shares refresh --abandon` for each epoch that `status` shows in progress, on a node that has not signed it. */
 async function abandonOpen(platform: Platform): Promise<void> {
   const { epochs, committed } = platform.view();
-  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isEpochUncommittable(one));
+  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isRefreshAbandonedOrContradicted(one));
   for (const { epoch } of open.toSorted((a, b) => a.epoch - b.epoch)) {
     for (const name of platform.setup.nodes)
-      await attempt(() => abandonEpochOrLostShare(platform.wallet, platform.node(name), epoch));
+      await attempt(() => abandonRefreshOrLostShare(platform.wallet, platform.node(name), epoch));
     await platform.settle();
   }
 }

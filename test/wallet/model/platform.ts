@@ -1,10 +1,10 @@
 import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
 import type { BackupManifest } from '../../../src/wallet/backup/manifest.ts';
 import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/restore.ts';
-import { bootNode, type DecryptedBootShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot, type DecryptedBootShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
 import {
-  type EpochState,
+  type ShareEpochState,
   getVerifiedStatementEpoch,
   computeWalletState,
   type Wallet,
@@ -114,7 +114,7 @@ export class Platform {
         },
       },
       ...(this.setup.hasVerifier && { verify: verifyShare }),
-      ...(this.setup.hasBackups && { backUp: (epoch: EpochState) => this.#backUp(node, epoch) }),
+      ...(this.setup.hasBackups && { backUp: (epoch: ShareEpochState) => this.#backUp(node, epoch) }),
     };
     return node;
   }
@@ -189,7 +189,7 @@ export class Platform {
     for (const name of names) {
       await attempt(async () => {
         const disk = dryRun ? copyOf(this.disk(name)) : this.disk(name);
-        const [share] = (await bootNode(this.wallet, this.node(name, disk))).shares;
+        const [share] = (await loadSharesAtNodeBoot(this.wallet, this.node(name, disk))).shares;
         const [owner, run] = new TextDecoder().decode(share.share).split(' ');
         if (owner !== name) return;
         const key = `${share.epoch} ${run ?? ''}`;
@@ -278,7 +278,10 @@ export class Platform {
     }
   }
 
-  async #backUp(node: MpcNode, { epoch, commit = '', record }: EpochState): ReturnType<NonNullable<MpcNode['backUp']>> {
+  async #backUp(
+    node: MpcNode,
+    { epoch, commit = '', record }: ShareEpochState,
+  ): ReturnType<NonNullable<MpcNode['backUp']>> {
     if (this.findBackup(node.name, epoch) === undefined) {
       const backup = await withDecryptedShare(this.wallet, node, epoch, ({ header, salted }) => ({
         manifest: { header, statements: [...record] } as BackupManifest,

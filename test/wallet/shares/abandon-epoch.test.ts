@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { parseNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { Crash, makeWorld, type WorldNode } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 
@@ -22,7 +22,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle();
     for (let epoch = 2; epoch < 10; epoch += 1) {
       await stageAll(epoch);
-      await abandonEpochOrLostShare(wallet, south.over(), epoch);
+      await abandonRefreshOrLostShare(wallet, south.over(), epoch);
       expect(held(south)).toEqual([[1], [1]]);
       carry();
       await runNextRefreshStep(wallet, north.over());
@@ -32,7 +32,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle();
     for (const node of [north, south]) {
       expect(held(node)).toEqual([[10], [10]]);
-      expect((await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([10]);
+      expect((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([10]);
     }
   });
 
@@ -43,7 +43,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await stageAll(2);
     carry();
     await runNextRefreshStep(wallet, north.over());
-    await abandonEpochOrLostShare(wallet, south.over(), 2);
+    await abandonRefreshOrLostShare(wallet, south.over(), 2);
     await settle();
     expect([held(north), held(south)]).toEqual([
       [
@@ -69,7 +69,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle(5);
     for (const node of [north, south]) {
       expect(held(node)).toEqual([[2], [2]]);
-      expect((await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
+      expect((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
     }
     await stageAll(4);
     await settle();
@@ -81,10 +81,10 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await stageAll(1);
     carry();
     await runNextRefreshStep(wallet, north.over());
-    await expect(abandonEpochOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    await abandonEpochOrLostShare(wallet, south.over(), 1);
+    await expect(abandonRefreshOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await abandonRefreshOrLostShare(wallet, south.over(), 1);
     carry();
-    await abandonEpochOrLostShare(wallet, north.over(), 2);
+    await abandonRefreshOrLostShare(wallet, north.over(), 2);
     expect(north.disk.state?.decided).toEqual({ epoch: 2, decision: 'abandoned' });
   });
 
@@ -98,7 +98,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
         for (const [at, death] of deaths.entries()) {
           for (const work of [
             () => stageAll(2 + at),
-            () => abandonEpochOrLostShare(wallet, south.over(), 2 + at),
+            () => abandonRefreshOrLostShare(wallet, south.over(), 2 + at),
             () => runNextRefreshStep(wallet, south.over()),
             () => runNextRefreshStep(wallet, north.over()),
           ]) {
@@ -109,12 +109,12 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
             left = Infinity;
             await work().catch(() => undefined);
           }
-          await abandonEpochOrLostShare(wallet, south.over(), 2 + at);
+          await abandonRefreshOrLostShare(wallet, south.over(), 2 + at);
         }
         await settle();
         for (const node of [north, south]) {
           expect(held(node)).toEqual([[1], [1]]);
-          expect((await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([1]);
+          expect((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([1]);
         }
       }),
       { numRuns: 8 },

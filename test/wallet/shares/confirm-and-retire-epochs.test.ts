@@ -2,14 +2,14 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { bytesToHex, hexToBytes } from '@noble/curves/utils.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
-import { type EpochState, computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { type ShareEpochState, computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { confirmEpoch, publishBackupReport } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
-import { stageRevertToEpoch } from '../../../src/wallet/shares/stage-new-share.ts';
+import { stageRevertToEarlierShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import { copyOf, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
 
@@ -28,7 +28,7 @@ function setUp(more: Partial<Wallet> = {}, names: readonly ('east' | 'north' | '
   };
   /** Boots a node, and signs its challenge. */
   const testSign = async (node: WorldNode, key = secretKey): Promise<{ signature: string }> => {
-    const [{ challenge }] = (await bootNode(wallet, node.over())).shares;
+    const [{ challenge }] = (await loadSharesAtNodeBoot(wallet, node.over())).shares;
     return { signature: bytesToHex(ed25519.sign(hexToBytes(challenge), key)) };
   };
   const held = (): number[][] => all.map(({ disk }) => [...disk.keys.keys()]);
@@ -102,7 +102,7 @@ describe('a test signature', () => {
   it('says nothing about a spare node', async () => {
     const { wallet, all, east, north, south, move, settle, testSign, held } = setUp({}, ['east', 'north', 'south']);
     for (const epoch of [1, 2]) await move(epoch);
-    await bootNode(wallet, east.over());
+    await loadSharesAtNodeBoot(wallet, east.over());
     for (const node of [north, south]) await confirmEpoch(wallet, node.over(), await testSign(node));
     await settle();
     expect(held()).toEqual(all.map(() => [1, 2]));
@@ -129,7 +129,7 @@ describe('a test signature', () => {
     for (const epoch of [1, 2]) await move(epoch);
     const early = await testSign(south);
     await fails(confirmEpoch(wallet, north.over(), early), 'signature-invalid');
-    await bootNode(wallet, north.over());
+    await loadSharesAtNodeBoot(wallet, north.over());
     await fails(confirmEpoch(wallet, north.over(), early), 'signature-invalid');
   });
 
@@ -151,7 +151,7 @@ describe('retirement', () => {
     for (const epoch of [1, 2]) await move(epoch);
     expect(await runNextRefreshStep(wallet, north.over())).toEqual({ did: 'nothing', waitsFor: 'backups' });
     await fails(confirmEpoch(wallet, north.over(), DECISION), 'backup-missing');
-    const { commit = '' } = computeWalletState(wallet, south.disk.statements).epochs.get(2) as EpochState;
+    const { commit = '' } = computeWalletState(wallet, south.disk.statements).epochs.get(2) as ShareEpochState;
     const report = {
       wallet: wallet.name,
       epoch: 2,
@@ -199,7 +199,7 @@ describe('retirement', () => {
 
   it('stops once a node is going back', async () => {
     const { wallet, north, settle, held } = await allConfirmed();
-    await stageRevertToEpoch(wallet, north.over(), 1);
+    await stageRevertToEarlierShare(wallet, north.over(), 1);
     await settle();
     expect(held()).toEqual([
       [1, 2, 3],
@@ -222,20 +222,22 @@ describe('going back', () => {
   it('takes all nodes, and gives them the earlier shares as a new epoch', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageRevertToEpoch(wallet, north.over(), 1);
+    await stageRevertToEarlierShare(wallet, north.over(), 1);
     await settle();
-    expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 3 }]);
-    await stageRevertToEpoch(wallet, south.over(), 1);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([{ epoch: 3 }]);
+    await stageRevertToEarlierShare(wallet, south.over(), 1);
     await settle();
-    expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 4, share: shareOf('north', 1) }]);
-    expect(await stageRevertToEpoch(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([
+      { epoch: 4, share: shareOf('north', 1) },
+    ]);
+    expect(await stageRevertToEarlierShare(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
   });
 
   it('is not committed when the nodes go to different epochs', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageRevertToEpoch(wallet, north.over(), 1);
-    await stageRevertToEpoch(wallet, south.over(), 2);
+    await stageRevertToEarlierShare(wallet, north.over(), 1);
+    await stageRevertToEarlierShare(wallet, south.over(), 2);
     await fails(settle(), 'epoch-conflict');
   });
 
@@ -244,8 +246,11 @@ describe('going back', () => {
     await move(1);
     const { envelopes, statements } = copyOf(north.disk);
     await move(2);
-    await fails(bootNode(wallet, north.over({ ...copyOf(north.disk), envelopes, statements })), 'epoch-stale');
-    await fails(bootNode(wallet, north.over({ ...copyOf(north.disk), envelopes })), 'share-undecryptable');
+    await fails(
+      loadSharesAtNodeBoot(wallet, north.over({ ...copyOf(north.disk), envelopes, statements })),
+      'epoch-stale',
+    );
+    await fails(loadSharesAtNodeBoot(wallet, north.over({ ...copyOf(north.disk), envelopes })), 'share-undecryptable');
   });
 
   it('works after the only store with the commit record was rolled back', async () => {
@@ -260,19 +265,21 @@ describe('going back', () => {
       expect(await runNextRefreshStep(wallet, north.over())).toMatchObject({ did });
     Object.assign(north.disk, { envelopes, statements });
     carry();
-    await fails(stageRevertToEpoch(wallet, north.over(), 1), 'epoch-stale');
+    await fails(stageRevertToEarlierShare(wallet, north.over(), 1), 'epoch-stale');
     expect(await republishCommitRecord(wallet, north.over())).toBe(2);
     await settle();
-    for (const node of all) await stageRevertToEpoch(wallet, node.over(), 1);
+    for (const node of all) await stageRevertToEarlierShare(wallet, node.over(), 1);
     await settle();
-    expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 3, share: shareOf('north', 1) }]);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([
+      { epoch: 3, share: shareOf('north', 1) },
+    ]);
   });
 });
 
 describe('a retried refresh', () => {
   const given = (run: string) => ({ epoch: undefined, commitment: [KEY], run, share: new TextEncoder().encode(run) });
   const booted = async (wallet: Wallet, { over }: WorldNode): Promise<string> =>
-    new TextDecoder().decode((await bootNode(wallet, over())).shares[0].share);
+    new TextDecoder().decode((await loadSharesAtNodeBoot(wallet, over())).shares[0].share);
 
   it('never commits the shares of two runs', async () => {
     const { north, south, move, stageOne, settle } = setUp();
@@ -310,7 +317,7 @@ describe('a retried refresh', () => {
     const { wallet, all, north, move, stageOne, settle, held } = setUp();
     await move(1);
     for (const node of all) await stageOne(node, 2, { commitment: [KEY] });
-    await abandonEpochOrLostShare(wallet, north.over(), 3);
+    await abandonRefreshOrLostShare(wallet, north.over(), 3);
     await settle();
     await move(4);
     expect(held()).toEqual([

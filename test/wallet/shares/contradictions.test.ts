@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
@@ -17,7 +17,7 @@ import {
 } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const NAMES = ['east', 'north', 'south'] as const;
 
@@ -26,7 +26,8 @@ function setUp(crash?: () => boolean) {
   const { wallet, all } = world;
   const booted = async (): Promise<number[][]> => {
     const epochs = [];
-    for (const node of all) epochs.push((await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch));
+    for (const node of all)
+      epochs.push((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch));
     return epochs;
   };
   /** What a node's own key signs, whatever an honest node would do. */
@@ -220,7 +221,7 @@ describe('a node whose store was brought back from before it staged', { timeout:
     world.carry();
     world.south.disk.envelopes = before.envelopes;
     await expect(world.stageOne(world.south, 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    await abandonEpochOrLostShare(world.wallet, world.south.over(), 2);
+    await abandonRefreshOrLostShare(world.wallet, world.south.over(), 2);
     await world.move(3);
     expect(await world.booted()).toEqual([[3], [3], [3]]);
   });

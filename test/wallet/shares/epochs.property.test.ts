@@ -1,16 +1,16 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
   EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
   EPOCH_COMMIT_STATEMENT_FORMAT,
-  createEmptyEpochState,
+  createEmptyShareEpochState,
   getVerifiedStatementEpoch,
-  type EpochState,
-  isEpochUncommittable,
+  type ShareEpochState,
+  isRefreshAbandonedOrContradicted,
   computeWalletState,
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
@@ -21,7 +21,7 @@ import {
   serialiseNodeStatement,
 } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 
 const NAMES = ['north', 'south', 'west'];
@@ -54,7 +54,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 function nextEpoch(wallet: Wallet, { disk }: WorldNode): number {
   const view = computeWalletState(wallet, disk.statements);
   let epoch = view.committed + 1;
-  while (isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) epoch += 1;
+  while (isRefreshAbandonedOrContradicted(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) epoch += 1;
   return epoch;
 }
 
@@ -81,13 +81,13 @@ async function perform(wallet: Wallet, worlds: readonly WorldNode[], action: Act
 async function act(wallet: Wallet, world: WorldNode, index: number, action: Exclude<Action, { do: 'relay' }>) {
   const node = world.over();
   if (action.do === 'advance') return runNextRefreshStep(wallet, node);
-  if (action.do === 'boot') return bootNode(wallet, node);
+  if (action.do === 'boot') return loadSharesAtNodeBoot(wallet, node);
   if (action.do === 'restore') {
     restore(wallet, world);
     return;
   }
   const epoch = nextEpoch(wallet, world) + action.ahead;
-  if (action.do === 'abandon') return abandonEpochOrLostShare(wallet, node, epoch);
+  if (action.do === 'abandon') return abandonRefreshOrLostShare(wallet, node, epoch);
   const share = shareOf(node.name, epoch);
   return stageShare(wallet, node, { epoch, scheme: 'opaque', index: index + 1, commitment: [], share });
 }
@@ -117,7 +117,7 @@ async function bootedEpochs(
     const name = NAMES[index] ?? '';
     const disk = copyOf(world.disk);
     try {
-      const { shares } = await bootNode(wallet, world.over(disk));
+      const { shares } = await loadSharesAtNodeBoot(wallet, world.over(disk));
       booted.set(
         name,
         shares.map((one) => one.epoch),
@@ -208,7 +208,7 @@ const late: fc.Arbitrary<Late> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('relay' as const), from: node, to: node }) },
 );
 
-const firstVote = ({ votes }: EpochState = createEmptyEpochState(0)): string =>
+const firstVote = ({ votes }: ShareEpochState = createEmptyShareEpochState(0)): string =>
   [...votes.values()].flatMap((texts) => [...texts])[0] ?? '';
 
 describe('a wallet one of whose signing keys is stolen', () => {

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
-import { createKvNodeStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
+import { createKvShareStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { committedDisk, makeWorld } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
-import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage-new-share.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { MAX_STORED_SHARE_VERSIONS } from '../../../src/wallet/shares/stage-new-share.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {
   const world = makeWorld(['north'], 1);
@@ -15,14 +15,14 @@ it('a store that has no room for another share refuses it before it is written, 
   const put = (epoch: number): Promise<void> => world.stageOne(world.north, epoch);
   await put(1);
   for (const did of ['signed', 'acknowledged']) expect((await runNextRefreshStep(wallet, north)).did).toBe(did);
-  for (let epoch = 2; epoch <= MAX_STORED_EPOCHS; epoch += 1) await put(epoch);
-  await expect(put(MAX_STORED_EPOCHS + 1)).rejects.toMatchObject({
+  for (let epoch = 2; epoch <= MAX_STORED_SHARE_VERSIONS; epoch += 1) await put(epoch);
+  await expect(put(MAX_STORED_SHARE_VERSIONS + 1)).rejects.toMatchObject({
     code: 'epoch-conflict',
     hint: expect.stringContaining('--abandon') as string,
   });
-  expect((await bootNode(wallet, north)).shares[0].epoch).toBe(1);
-  await abandonEpochOrLostShare(wallet, north, 2);
-  await put(MAX_STORED_EPOCHS + 1);
+  expect((await loadSharesAtNodeBoot(wallet, north)).shares[0].epoch).toBe(1);
+  await abandonRefreshOrLostShare(wallet, north, 2);
+  await put(MAX_STORED_SHARE_VERSIONS + 1);
 });
 
 const sessionOver = (held: { entry: object }): PeerSession =>
@@ -37,7 +37,7 @@ describe('what is read from stores again and again', () => {
   it('is the same statement in every store, so that its signature is checked once', async () => {
     const { wallet, statements } = await committedDisk();
     const held = { entry: serialiseEpochStatementsKvEntry(statements) };
-    const [north, south] = [1, 2].map(() => createKvNodeStore(sessionOver(held), 'mpc', wallet));
+    const [north, south] = [1, 2].map(() => createKvShareStore(sessionOver(held), 'mpc', wallet));
     const first = await north?.statements();
     expect(first).toEqual(statements);
     expect(await north?.statements()).toBe(first);
@@ -48,7 +48,7 @@ describe('what is read from stores again and again', () => {
   it('is checked again when anything but its signature has changed', async () => {
     const { wallet, statements } = await committedDisk();
     const held = { entry: serialiseEpochStatementsKvEntry(statements) };
-    const store = createKvNodeStore(sessionOver(held), 'mpc', wallet);
+    const store = createKvShareStore(sessionOver(held), 'mpc', wallet);
     expect(computeWalletState(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
     const forged = statements.map((one) => ({ ...one, text: one.text.replaceAll('"epoch":1', '"epoch":2') }));
     held.entry = serialiseEpochStatementsKvEntry(forged);
@@ -75,5 +75,5 @@ it('the stored list has only the kinds that earlier versions know, so that they 
     'retired',
     'staged',
   ]);
-  expect(await createKvNodeStore(sessionOver({ entry }), 'mpc', wallet).statements()).toEqual(statements);
+  expect(await createKvShareStore(sessionOver({ entry }), 'mpc', wallet).statements()).toEqual(statements);
 });

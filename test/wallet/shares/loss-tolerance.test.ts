@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type BackupReport, createEmptyEpochState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { type BackupReport, createEmptyShareEpochState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { assessLossTolerance, getNoRedundancyWarning } from '../../../src/wallet/shares/loss-tolerance.ts';
 
 interface Described {
@@ -15,7 +15,7 @@ function assess(described: Readonly<Record<string, Described>>): string {
   const nodes = Object.entries(described);
   const keys = new Map(nodes.map(([name, { inHsm = false }]) => [name, inHsm ? 'p256:' : 'ed25519:']));
   const epoch = {
-    ...createEmptyEpochState(1),
+    ...createEmptyShareEpochState(1),
     backups: new Map(
       nodes.map(([name, { copies }]) => [name, copies === undefined ? [] : [{ copies } as BackupReport]]),
     ),

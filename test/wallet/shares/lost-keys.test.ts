@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { copyOf, makeWorld, type WorldNode } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north', 'south']) {
   const world = makeWorld(names);
@@ -19,7 +19,7 @@ function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north'
 }
 
 const epochsOf = async (wallet: Wallet, node: WorldNode): Promise<number[]> =>
-  (await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch);
+  (await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch);
 
 describe('a node whose disk', { timeout: 60_000 }, () => {
   it.each([
@@ -32,7 +32,7 @@ describe('a node whose disk', { timeout: 60_000 }, () => {
     await move(2);
     north.disk.state = restored ? old.state : { committed: 0 };
     north.disk.keys = restored ? old.keys : new Map<number, string>();
-    await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
     await settle();
     // It destroys nothing while it cannot read the committed epoch.
     expect([north.disk.state, [...north.disk.keys.keys()]]).toEqual([{ committed: 2 }, restored ? [1] : []]);
@@ -47,22 +47,22 @@ describe('a node that has lost its key of an epoch before it acknowledged that',
     const { wallet, north, others, move, lose } = setUp(['north', 'south']);
     await move(1);
     await lose(2);
-    const { shares, unacknowledged } = await bootNode(wallet, north.over());
+    const { shares, unacknowledged } = await loadSharesAtNodeBoot(wallet, north.over());
     expect([shares.map(({ epoch }) => epoch), unacknowledged?.code]).toEqual([[1], 'share-undecryptable']);
     expect(north.disk.state?.committed).toBe(1);
     for (const node of others) expect(await epochsOf(wallet, node)).toEqual([2, 1]);
     // Its share of epoch 1 is still needed.
-    await expect(abandonEpochOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonRefreshOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
   });
 
   it('can give its share up beside a threshold of others, and takes part in the next', async () => {
     const { wallet, all, north, others, settle, move, lose } = setUp();
     await move(1);
     await lose(2);
-    expect(await abandonEpochOrLostShare(wallet, north.over(), 2)).toBe('share');
+    expect(await abandonRefreshOrLostShare(wallet, north.over(), 2)).toBe('share');
     await settle();
     for (const node of others) expect(await epochsOf(wallet, node)).toEqual([2]);
-    await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
     await move(3);
     for (const node of all) expect(await epochsOf(wallet, node)).toEqual([3]);
   });
@@ -70,7 +70,7 @@ describe('a node that has lost its key of an epoch before it acknowledged that',
   it('keeps a share that it can read', async () => {
     const { wallet, all, north, move, settle } = setUp();
     await move(1);
-    await expect(abandonEpochOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonRefreshOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
     await settle();
     expect(computeWalletState(wallet, north.disk.statements).epochs.get(1)?.abandoned.size).toBe(0);
     for (const node of all) expect(await epochsOf(wallet, node)).toEqual([1]);
@@ -84,7 +84,7 @@ describe('a wallet for one of whose nodes another key is pinned', () => {
     const stranger = setUp().wallet.nodes.get('north') ?? '';
     const other = { ...wallet, nodes: new Map([...wallet.nodes, ['north', stranger]]) };
     const [east] = all;
-    await expect(bootNode(other, (east as WorldNode).over())).rejects.toMatchObject({
+    await expect(loadSharesAtNodeBoot(other, (east as WorldNode).over())).rejects.toMatchObject({
       code: 'epoch-stale',
       message: expect.stringContaining('with an invalid signature') as string,
       hint: expect.stringContaining('a new wallet') as string,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import {
   mergeVerifiedEpochStatements,
@@ -9,7 +9,7 @@ import {
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { collectEpochStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import { makeWorld } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const setUp = () => makeWorld(['north', 'south']);
 
@@ -41,7 +41,7 @@ describe('what nobody pinned signed', () => {
     ]);
     await settle();
     expect(north.disk.statements).not.toContainEqual(forged);
-    expect((await bootNode(wallet, north.over())).shares[0].epoch).toBe(1);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares[0].epoch).toBe(1);
   });
 
   it('is refused where it is to be published', async () => {
@@ -73,7 +73,7 @@ describe('what was said of epochs that all nodes have left behind', () => {
     const old = north.disk.statements;
     await move(2);
     await stageOne(north, 3);
-    await abandonEpochOrLostShare(wallet, north.over(), 3);
+    await abandonRefreshOrLostShare(wallet, north.over(), 3);
     for (const epoch of [4, 5]) await move(epoch);
     const { length } = north.disk.statements;
     await move(6);
@@ -85,10 +85,10 @@ describe('what was said of epochs that all nodes have left behind', () => {
     expect(epochsIn(wallet, south.disk.statements)).toEqual([5, 6]);
     // A store that was brought back gets all that its node needs.
     north.disk.statements = old;
-    await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-stale' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-stale' });
     carry();
     expect(epochsIn(wallet, north.disk.statements)).toEqual([5, 6]);
-    expect((await bootNode(wallet, north.over())).shares.map(({ epoch }) => epoch)).toEqual([6]);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares.map(({ epoch }) => epoch)).toEqual([6]);
   });
 
   it('is kept until every node has acknowledged a later one', async () => {

@@ -1,11 +1,11 @@
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { listUnconfirmedNodes } from '../../../src/wallet/shares/epoch-confirmation-checks.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { openFileNodeKeys, openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts';
-import { createKvNodeStore } from '../../../src/wallet/shares/kv-store.ts';
+import { createKvShareStore } from '../../../src/wallet/shares/kv-store.ts';
 import { type CuttingProxy, type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorateHere, startQuorate } from '../../support/quorate.ts';
@@ -291,7 +291,7 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
     const home = join(wallet.folder, name);
     const nothing = (): Promise<void> => Promise.resolve();
     const store = {
-      ...createKvNodeStore(wallet.root[name], 'mpc', pinned),
+      ...createKvShareStore(wallet.root[name], 'mpc', pinned),
       publish: nothing,
       addEnvelope: nothing,
       dropEnvelope: nothing,
@@ -300,7 +300,7 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
     const keys = await openFileNodeKeys(home, 'treasury');
     const statements = await store.statements();
     const node = { name, store: { ...store, statements: () => Promise.resolve(statements) }, state, keys };
-    const { shares } = await bootNode(pinned, node);
+    const { shares } = await loadSharesAtNodeBoot(pinned, node);
     const view = computeWalletState(pinned, statements);
     const current = view.epochs.get(view.committed);
     if (current !== undefined && listUnconfirmedNodes(pinned, view, current).length > 0) {

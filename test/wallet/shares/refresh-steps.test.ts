@@ -1,6 +1,6 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import {
   hashEpochStatementText,
   encryptShareEnvelope,
@@ -14,7 +14,7 @@ import {
   serialiseNodeStatement,
 } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './simulated-wallet.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 const text = (share: string): Uint8Array => new TextEncoder().encode(share);
@@ -40,19 +40,19 @@ describe('a node', () => {
     await expect(runNextRefreshStep(wallet, north.over())).rejects.toBeInstanceOf(Crash);
     writes = Infinity;
     expect(north.disk.statements.some(({ kind, node }) => kind === 'commit' && node === 'north')).toBe(true);
-    await expect(abandonEpochOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonRefreshOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
   });
 
   it('never signs an epoch that it abandoned, and the next number is free', async () => {
     const { wallet, north, south, stageOne, move } = setUp();
     await stageOne(north, 1);
     await stageOne(south, 1);
-    await abandonEpochOrLostShare(wallet, south.over(), 1);
+    await abandonRefreshOrLostShare(wallet, south.over(), 1);
     relay(north.disk, south.disk);
     expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'nothing', waitsFor: undefined });
     await expect(stageOne(south, 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
     await move(2);
-    expect((await bootNode(wallet, north.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
   });
 
   it('signs no set whose members do not fit together', async () => {
@@ -103,7 +103,7 @@ describe('a node', () => {
       if (fits) await staging;
       else await expect(staging).rejects.toMatchObject({ code: 'commitment-mismatch' });
       await world.settle();
-      const { shares } = await bootNode(world.wallet, world.north.over());
+      const { shares } = await loadSharesAtNodeBoot(world.wallet, world.north.over());
       expect(shares.map(({ epoch }) => epoch)).toEqual([fits ? 2 : 1]);
     });
 
@@ -131,14 +131,16 @@ describe('a node', () => {
         ]);
       }
       await expect(world.settle()).rejects.toMatchObject({ code: 'commitment-mismatch' });
-      expect((await bootNode(world.wallet, world.north.over())).shares.map(({ epoch }) => epoch)).toEqual([1]);
+      expect((await loadSharesAtNodeBoot(world.wallet, world.north.over())).shares.map(({ epoch }) => epoch)).toEqual([
+        1,
+      ]);
     });
   });
 
   it('boots nothing before a commit record exists', async () => {
     const { wallet, north, stageOne } = setUp();
     await stageOne(north, 1);
-    await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-uncommitted' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-uncommitted' });
   });
 
   it('refuses a store that was rolled back', async () => {
@@ -147,7 +149,7 @@ describe('a node', () => {
     const old = copyOf(north.disk);
     await move(2);
     const rolledBack = { ...copyOf(old), state: north.disk.state };
-    await expect(bootNode(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
     await expect(runNextRefreshStep(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
   });
 
@@ -159,19 +161,19 @@ describe('a node', () => {
     const stateless = { ...copyOf(north.disk), state: undefined };
     const code = (promise: Promise<unknown>, expected: string) =>
       expect(promise).rejects.toMatchObject({ code: expected });
-    await code(bootNode(wallet, north.over(copyOf(stateless))), 'state-missing');
+    await code(loadSharesAtNodeBoot(wallet, north.over(copyOf(stateless))), 'state-missing');
     const elsewhere = new Map([['south', south.disk.statements]]);
-    const { shares } = await bootNode(wallet, north.over(stateless), { elsewhere });
+    const { shares } = await loadSharesAtNodeBoot(wallet, north.over(stateless), { elsewhere });
     expect(shares[0].epoch).toBe(2);
     expect(stateless.state).toEqual({ committed: 2 });
-    await code(bootNode(wallet, north.over(copyOf(old)), { elsewhere }), 'epoch-stale');
+    await code(loadSharesAtNodeBoot(wallet, north.over(copyOf(old)), { elsewhere }), 'epoch-stale');
     // What south acknowledged then, as the store has it that was rolled back, and what is said without south's.
     for (const stores of [['north'], ['north', 'south'], []]) {
       const own = new Map(stores.map((name) => [name, name === 'north' ? old.statements : south.disk.statements]));
       const expected = own.has('south') ? 'epoch-stale' : 'state-missing';
-      await code(bootNode(wallet, north.over(copyOf(old)), { elsewhere: own }), expected);
+      await code(loadSharesAtNodeBoot(wallet, north.over(copyOf(old)), { elsewhere: own }), expected);
     }
-    expect((await bootNode(wallet, north.over(old), { firstBoot: true })).shares[0].epoch).toBe(1);
+    expect((await loadSharesAtNodeBoot(wallet, north.over(old), { firstBoot: true })).shares[0].epoch).toBe(1);
   });
 
   it('does not start on a share that another signed, or that was exchanged', async () => {
@@ -179,9 +181,11 @@ describe('a node', () => {
     await move(1);
     const forged = copyOf(north.disk);
     forged.envelopes = south.disk.envelopes.map((one) => ({ ...one, node: 'north' }));
-    await expect(bootNode(wallet, north.over(forged))).rejects.toMatchObject({ code: 'statement-invalid' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over(forged))).rejects.toMatchObject({ code: 'statement-invalid' });
     const without = { ...copyOf(north.disk), envelopes: [] };
-    await expect(bootNode(wallet, north.over(without))).rejects.toMatchObject({ code: 'share-undecryptable' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over(without))).rejects.toMatchObject({
+      code: 'share-undecryptable',
+    });
   });
 
   it('counts statements of strangers and of other wallets for nothing', async () => {
@@ -189,8 +193,8 @@ describe('a node', () => {
     const strangers = setUp();
     await strangers.move(1);
     relay(strangers.north.disk, north.disk);
-    await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-uncommitted' });
+    await expect(loadSharesAtNodeBoot(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-uncommitted' });
     await move(1);
-    expect((await bootNode(wallet, north.over())).shares[0].epoch).toBe(1);
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares[0].epoch).toBe(1);
   });
 });

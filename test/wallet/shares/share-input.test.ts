@@ -3,9 +3,9 @@ import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
 import { shareHeaderSchema, MAX_SHARE_INDEX } from '../../../src/wallet/shares/envelope.ts';
-import { parseShareIndex, parseShareDocument } from '../../../src/wallet/shares/share-input.ts';
+import { parseShareIndex, parseKeyShareJson } from '../../../src/wallet/shares/share-input.ts';
 
-const parse = (fields: object) => parseShareDocument(JSON.stringify(fields));
+const parse = (fields: object) => parseKeyShareJson(JSON.stringify(fields));
 
 describe('a share document', () => {
   it('is read in the spellings of MPC libraries', () => {
@@ -47,7 +47,7 @@ describe('a share document', () => {
     '{"share":"AAAA","run":"two words"}',
     '{"share":"AAAA","epoch":0}',
   ])('is not %j', (text) => {
-    expect(() => parseShareDocument(text)).toThrow(expect.objectContaining({ code: 'share-invalid' }));
+    expect(() => parseKeyShareJson(text)).toThrow(expect.objectContaining({ code: 'share-invalid' }));
   });
 
   it('is either read or refused, without a quote from it', () => {

@@ -8,7 +8,7 @@ import {
   addEpochStatementsToList,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import type { MpcNode, NodeState } from '../../../src/wallet/shares/node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/node-interfaces.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import {
@@ -20,7 +20,7 @@ import {
 export interface Disk {
   /** As quorate.yaml describes it there. */
   wallet: Wallet;
-  state: NodeState | undefined;
+  state: MpcNodeLocalState | undefined;
   record?: readonly PublishedEpochStatement[];
   envelopes: readonly SignedNodeStatement[];
   statements: readonly PublishedEpochStatement[];

@@ -7,7 +7,7 @@ import { copyEpochStatementsBetweenStores } from '../../../src/wallet/shares/cop
 import {
   type CommitmentChecker,
   type WalletFinding,
-  type NodeStoreContents,
+  type MpcNodeKvStoreContents,
   verifyWallet,
 } from '../../../src/wallet/shares/verify.ts';
 import { makeWorld } from './simulated-wallet.ts';
@@ -33,9 +33,9 @@ function setUp() {
     const publicKey = await verifyPublicCommitment(first);
     return publicKey === undefined ? { by: 'nobody' } : { publicKey, by: 'quorate' };
   };
-  const stores = (): NodeStoreContents[] =>
+  const stores = (): MpcNodeKvStoreContents[] =>
     all.map(({ disk, over }) => ({ node: over().name, statements: disk.statements, envelopes: disk.envelopes }));
-  const verify = (seen: readonly NodeStoreContents[] = stores()) => verifyWallet(wallet, seen, check);
+  const verify = (seen: readonly MpcNodeKvStoreContents[] = stores()) => verifyWallet(wallet, seen, check);
   return { ...world, stageAll, stores, verify };
 }
 
@@ -68,7 +68,7 @@ describe('verifying a wallet', () => {
       1,
     ]);
     await settle();
-    const [first, second] = stores() as [NodeStoreContents, NodeStoreContents];
+    const [first, second] = stores() as [MpcNodeKvStoreContents, MpcNodeKvStoreContents];
     const away = new QuorateError('server-unreachable', 'south refused the connection');
     const unreachable = await verify([first, { ...second, statements: away, envelopes: away }]);
     expect(unreachable).toContainEqual(expect.objectContaining({ verdict: 'unreachable', node: 'south' }));

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { hashToBitIndex } from '../../../src/watch/baseline/bit-set.ts';
 import { SkewTolerantClock } from '../../../src/watch/baseline/skew-tolerant-clock.ts';
 import { SeenSecretSet } from '../../../src/watch/baseline/seen-secrets.ts';
-import { TailDistribution } from '../../../src/watch/baseline/tail-distribution.ts';
+import { UpperTailEstimator } from '../../../src/watch/baseline/tail-distribution.ts';
 import { WeeklyUsageProfile } from '../../../src/watch/baseline/weekly-profile.ts';
 import { SlidingDistinctCounter } from '../../../src/watch/baseline/sliding-window.ts';
 import { Chance } from './random.ts';
@@ -37,7 +37,7 @@ describe('a window', () => {
 describe('a tail', () => {
   it('says how far exponential values go once in more than there were', () => {
     const chance = new Chance(3);
-    const tail = new TailDistribution();
+    const tail = new UpperTailEstimator();
     for (let index = 0; index < 20_000; index += 1) tail.add(1 - Math.log(1 - chance.next()));
     const expected = 1 + Math.log(100_000);
     expect(tail.limit(1e-5)).toBeGreaterThan(expected * 0.9);
@@ -46,9 +46,9 @@ describe('a tail', () => {
   });
 
   it('is the same after it was saved, and gives way to newer values', () => {
-    const tail = new TailDistribution();
+    const tail = new UpperTailEstimator();
     for (let value = 1; value < 500; value += 1) tail.add(1 + value / 100);
-    expect(TailDistribution.restore(tail.save()).limit(1e-3)).toBe(tail.limit(1e-3));
+    expect(UpperTailEstimator.restore(tail.save()).limit(1e-3)).toBe(tail.limit(1e-3));
     const before = tail.limit(1e-3);
     tail.fade(0.001);
     for (let value = 1; value < 500; value += 1) tail.add(1 + value / 1000);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { CustomAlertRule, WatchException } from '../../../src/config/watch.ts';
+import type { CustomAlertRule, AlertSuppressionRule } from '../../../src/config/watch.ts';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { createAlertExceptionMatcher } from '../../../src/watch/alert-exceptions.ts';
 import type { WatchFinding } from '../../../src/watch/finding.ts';
@@ -58,9 +58,13 @@ describe('an exception', () => {
     why: '',
     next: '',
   };
-  const exception: WatchException = { rules: ['privileged-path'], reason: 'the nightly backup', until: '2027-01-01' };
+  const exception: AlertSuppressionRule = {
+    rules: ['privileged-path'],
+    reason: 'the nightly backup',
+    until: '2027-01-01',
+  };
 
-  it.each<[string, Partial<WatchException>, boolean]>([
+  it.each<[string, Partial<AlertSuppressionRule>, boolean]>([
     ['a rule', {}, true],
     ['another rule', { rules: ['root-token'] }, false],
     ['all that it names', { who: 'approle (backup)', from: '10.1.0.0/16', about: 'sys/storage/raft/snapshot' }, true],

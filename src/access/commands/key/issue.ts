@@ -2,20 +2,20 @@ import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { loadAccessKeyManager } from '../../load-access-key-manager.ts';
+import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
 import {
-  parseAccessKeyOwner,
+  parseApiKeyOwner,
   parseNetworkOptions,
-  accessKeyToJson,
-  issueAccessKeyToFile,
-  formatIssuedAccessKey,
-  accessKeyIssueOptions,
+  apiKeyToJson,
+  issueApiKeyToFile,
+  formatIssuedApiKey,
+  apiKeyIssueOptions,
   authMountOption,
-  resolveAccessKeyOutputFile,
+  resolveApiKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportAccessKeyReuse,
-  awaitAccessKeyReplication,
+  reportIdempotentApiKeyResult,
+  awaitApiKeyReplication,
   warnIfTtlCapped,
 } from './options.ts';
 
@@ -24,7 +24,7 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
     holder: { value: 'NAME', description: "the API key's owner, shown on the server and in its audit log" },
-    ...accessKeyIssueOptions,
+    ...apiKeyIssueOptions,
     network: {
       value: 'CIDR',
       repeat: true,
@@ -47,7 +47,7 @@ export const command = defineCommand({
   async run(context, values, [role = '']) {
     parseAuthRole(role, values.mount);
     const request = {
-      holder: parseAccessKeyOwner(values.holder),
+      holder: parseApiKeyOwner(values.holder),
       ttl: parseSecondsOption('ttl', values.ttl),
       networks: parseNetworkOptions(values.network),
     };
@@ -58,22 +58,22 @@ export const command = defineCommand({
         hint: 'A wrapped key can be unwrapped only once, so a retry could not return it again.',
       });
     }
-    const output = resolveAccessKeyOutputFile(context, values.output);
+    const output = resolveApiKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await loadAccessKeyManager(session, role, values.mount);
+    const keys = await openApiKeyClientForRole(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
-    const key = await issueAccessKeyToFile(
+    const key = await issueApiKeyToFile(
       output,
       () => keys.issue(() => Promise.resolve(request), { wrap, once }),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    reportAccessKeyReuse(context, key);
+    reportIdempotentApiKeyResult(context, key);
     if (!key.again) warnIfTtlCapped(context, keys, key, request.ttl ?? keyTtl);
-    await awaitAccessKeyReplication(context, keys, key);
+    await awaitApiKeyReplication(context, keys, key);
     const file = values.output ?? '';
-    context.output.result({ ...accessKeyToJson(at, key), roleId, file, again: key.again }, () =>
-      formatIssuedAccessKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+    context.output.result({ ...apiKeyToJson(at, key), roleId, file, again: key.again }, () =>
+      formatIssuedApiKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
     );
     return undefined;
   },

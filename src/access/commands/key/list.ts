@@ -5,25 +5,16 @@ import { formatDuration } from '../../../core/duration.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { formatTableToWidth, formatUtcMinute } from '../../../core/text-layout.ts';
 import {
-  describeLogsWithoutEntries,
+  describeLogsWithoutAuditEntries,
   type AuditLogSummary,
-  openAuditLogArguments,
+  openAuditLogsFromArguments,
   UNREADABLE_LOG_HINT,
 } from '../../../vault/audit/read.ts';
-import {
-  type AccessKey,
-  filterExpiringAccessKeys,
-  filterRotatedKeysDueForRevocation,
-  type AuthRoleRef,
-} from '../../secret-ids.ts';
-import { loadAllAccessKeyManagers, loadAccessKeyManager } from '../../load-access-key-manager.ts';
-import type { AccessKeyManager } from '../../access-key-manager.ts';
-import {
-  isAccessKeyAbsentFromAuditLogs,
-  readAccessKeyUsage,
-  type AccessKeyLastUse,
-} from '../../access-key-last-use.ts';
-import { accessKeyToJson, authMountOption, parseAuthRole } from './options.ts';
+import { type ApiKey, filterExpiringApiKeys, listReplacedApiKeysToRevoke, type AuthRoleRef } from '../../secret-ids.ts';
+import { openApiKeyClientsForAllRoles, openApiKeyClientForRole } from '../../load-access-key-manager.ts';
+import type { RoleApiKeyClient } from '../../access-key-manager.ts';
+import { isApiKeyUnusedInAuditLogs, readApiKeyUsage, type ApiKeyLastUse } from '../../access-key-last-use.ts';
+import { apiKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;
 
@@ -62,32 +53,32 @@ export const command = defineCommand({
     const days = values.days === undefined ? DEFAULT_EXPIRY_WARNING_DAYS : Number(values.days);
     if (!/^[0-9]{1,4}$/.test(values.days ?? '0')) throw new QuorateError('usage', '--days takes a number of days');
     for (const name of names) parseAuthRole(name, values.mount);
-    const files = openAuditLogArguments(values['audit-log'] ?? [], context);
+    const files = openAuditLogsFromArguments(values['audit-log'] ?? [], context);
     const logins = await context.output.progress(
       'reading the audit logs',
-      () => readAccessKeyUsage(files, context.signal),
+      () => readApiKeyUsage(files, context.signal),
       {
         terminalOnly: true,
       },
     );
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const roles: AccessKeyManager[] = [];
-    for (const name of names) roles.push(await loadAccessKeyManager(session, name, values.mount));
+    const roles: RoleApiKeyClient[] = [];
+    for (const name of names) roles.push(await openApiKeyClientForRole(session, name, values.mount));
     if (names.length === 0) {
       const { warn } = context.output;
-      roles.push(...(await loadAllAccessKeyManagers(session, values.mount, warn)));
+      roles.push(...(await openApiKeyClientsForAllRoles(session, values.mount, warn)));
     }
     const rows: {
       readonly at: AuthRoleRef;
-      readonly key: AccessKey;
+      readonly key: ApiKey;
       readonly state: State;
-      readonly use: AccessKeyLastUse | null;
+      readonly use: ApiKeyLastUse | null;
     }[] = [];
     for (const one of roles) {
       const { at } = one;
       const { networks } = one.role;
       const keys = (await one.list()).map((key) => (key.networks.length > 0 ? key : { ...key, networks }));
-      const [expiring, over] = [filterExpiringAccessKeys(keys, days), filterRotatedKeysDueForRevocation(keys)];
+      const [expiring, over] = [filterExpiringApiKeys(keys, days), listReplacedApiKeysToRevoke(keys)];
       const successors = new Set(keys.map(({ replaces }) => replaces));
       for (const key of keys) {
         const isReplaced = successors.has(key.accessor);
@@ -105,13 +96,13 @@ export const command = defineCommand({
     const { paint } = context.output;
     const now = Date.now();
     const since = (time: number): string => `${formatDuration((now - time) / 1000)} ago`;
-    const describeUnused = (key: AccessKey): string =>
-      isAccessKeyAbsentFromAuditLogs(key, logins) ? 'not in the log' : 'unknown';
+    const describeUnused = (key: ApiKey): string =>
+      isApiKeyUnusedInAuditLogs(key, logins) ? 'not in the log' : 'unknown';
     const shown = rows.map(({ at, key, state, use }) => ({
-      ...accessKeyToJson(at, key),
+      ...apiKeyToJson(at, key),
       state,
       lastUse: use === null ? null : { at: new Date(use.at).toISOString(), from: use.from ?? null },
-      absentFromLogs: use === null && isAccessKeyAbsentFromAuditLogs(key, logins),
+      absentFromLogs: use === null && isApiKeyUnusedInAuditLogs(key, logins),
     }));
     context.output.result({ keys: shown, days, logs: logins.logs }, (width) => {
       if (rows.length === 0) return ['There are no keys.'];
@@ -130,7 +121,7 @@ export const command = defineCommand({
     });
     const { gaps, logs } = logins;
     if (logs.length > 0) context.output.say(describeSpan(logs));
-    for (const line of describeLogsWithoutEntries(logs)) context.output.say(line);
+    for (const line of describeLogsWithoutAuditEntries(logs)) context.output.say(line);
     if (gaps.length > 0)
       context.output.warn(
         `the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Pass all rotated audit log files.`,

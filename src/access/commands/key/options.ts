@@ -6,15 +6,15 @@ import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-detection.ts';
 import { createFileSink } from '../../../core/files/secret-file-writer.ts';
-import type { AccessKeyIssueResult } from '../../idempotent-secret-id.ts';
-import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../secret-ids.ts';
-import type { AccessKeyManager } from '../../access-key-manager.ts';
+import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
+import { type ApiKey, getCappedTtlSeconds, type IssuedApiKey, type AuthRoleRef } from '../../secret-ids.ts';
+import type { RoleApiKeyClient } from '../../access-key-manager.ts';
 
 export const authMountOption = {
   mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },
 } as const;
 
-export const accessKeyIssueOptions = {
+export const apiKeyIssueOptions = {
   'output': {
     value: 'FILE',
     short: 'o',
@@ -40,7 +40,7 @@ export function parseAuthRole(role: string, mount = 'approle'): AuthRoleRef {
 }
 
 /** @throws QuorateError `usage`. */
-export function parseAccessKeyOwner(holder: string | undefined): string {
+export function parseApiKeyOwner(holder: string | undefined): string {
   const isName = holder !== undefined && !isTokenLike(holder);
   if (isName && /^[^\p{C}\p{Z}](?:[^\p{C}]{0,98}[^\p{C}\p{Z}])?$/u.test(holder)) return holder;
   throw new QuorateError('usage', "--holder must name the key's owner, such as github-build", {
@@ -61,7 +61,7 @@ export function parseSecondsOption(name: string, text: string | undefined): numb
 }
 
 /** The file that a key goes to. @throws QuorateError `usage`. */
-export function resolveAccessKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
+export function resolveApiKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
   if (output !== undefined) return resolve(cwd, output);
   throw new QuorateError('usage', '--output must name a new file for the key, which is never printed');
 }
@@ -71,7 +71,7 @@ export function resolveAccessKeyOutputFile({ cwd }: CommandContext, output: stri
  * @param takeBack ends a key that could not be written; not called for one that the next try gets again.
  * @throws QuorateError `file-exists`, `file-invalid`; as `make` does.
  */
-export async function issueAccessKeyToFile<K extends IssuedAccessKey>(
+export async function issueApiKeyToFile<K extends IssuedApiKey>(
   file: string,
   make: () => Promise<K>,
   takeBack: (key: K) => Promise<unknown>,
@@ -99,7 +99,7 @@ const formatTimestamp = (time: number | undefined): string | null =>
   time === undefined ? null : new Date(time).toISOString().replace(/\.\d+/, '');
 
 /** A key as programs read it. */
-export const accessKeyToJson = (at: AuthRoleRef, key: AccessKey): Readonly<Record<string, unknown>> => ({
+export const apiKeyToJson = (at: AuthRoleRef, key: ApiKey): Readonly<Record<string, unknown>> => ({
   role: at.role,
   accessor: key.accessor,
   id: key.id ?? null,
@@ -112,12 +112,7 @@ export const accessKeyToJson = (at: AuthRoleRef, key: AccessKey): Readonly<Recor
 });
 
 /** Says so where the server ends a key earlier than was asked for. */
-export function warnIfTtlCapped(
-  { output }: CommandContext,
-  keys: AccessKeyManager,
-  key: AccessKey,
-  wanted: number,
-): void {
+export function warnIfTtlCapped({ output }: CommandContext, keys: RoleApiKeyClient, key: ApiKey, wanted: number): void {
   const seconds = getCappedTtlSeconds(key, wanted);
   if (seconds === undefined) return;
   output.warn(
@@ -126,10 +121,10 @@ export function warnIfTtlCapped(
 }
 
 /** Returns once a new key works at every peer that is known, and says where it does not. */
-export async function awaitAccessKeyReplication(
+export async function awaitApiKeyReplication(
   { output, signal }: CommandContext,
-  keys: AccessKeyManager,
-  key: AccessKey,
+  keys: RoleApiKeyClient,
+  key: ApiKey,
 ): Promise<void> {
   const late = await keys.waitForPeers(key, signal);
   if (late.length === 0) return;
@@ -137,9 +132,9 @@ export async function awaitAccessKeyReplication(
 }
 
 /** What somebody who tries again has to know of the key that they get. */
-export function reportAccessKeyReuse(
+export function reportIdempotentApiKeyResult(
   { output }: CommandContext,
-  { again, afterEnded, replaced }: AccessKeyIssueResult,
+  { again, afterEnded, replaced }: ApiKeyIssueResult,
 ): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
@@ -150,9 +145,9 @@ export function reportAccessKeyReuse(
 }
 
 /** What to tell whoever has just got a key. */
-export function formatIssuedAccessKey(
+export function formatIssuedApiKey(
   { output }: CommandContext,
-  key: AccessKey,
+  key: ApiKey,
   { file, login }: Readonly<Record<'file' | 'login', string>>,
 ): string[] {
   const until =

@@ -3,8 +3,8 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { filterRotatedKeysDueForRevocation } from '../../secret-ids.ts';
-import { loadAccessKeyManager } from '../../load-access-key-manager.ts';
+import { listReplacedApiKeysToRevoke } from '../../secret-ids.ts';
+import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
 import { authMountOption, parseAuthRole } from './options.ts';
 
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
@@ -45,11 +45,11 @@ export const command = defineCommand({
       });
     }
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await loadAccessKeyManager(session, role, values.mount);
+    const keys = await openApiKeyClientForRole(session, role, values.mount);
     const { loginTtl } = keys.role;
     const all =
       values.replaced === true
-        ? filterRotatedKeysDueForRevocation(await keys.list()).map(({ accessor }) => accessor)
+        ? listReplacedApiKeysToRevoke(await keys.list()).map(({ accessor }) => accessor)
         : accessors;
     const revoked: string[] = [];
     // All are tried, whatever becomes of one; the first failure is told at the end.

@@ -4,21 +4,21 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { AccessKeyIssueResult } from '../../idempotent-secret-id.ts';
-import type { AccessKey, AccessKeyRequest } from '../../secret-ids.ts';
-import { loadAccessKeyManager } from '../../load-access-key-manager.ts';
+import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
+import type { ApiKey, ApiKeyRequest } from '../../secret-ids.ts';
+import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
 import {
-  parseAccessKeyOwner,
-  accessKeyToJson,
-  issueAccessKeyToFile,
-  formatIssuedAccessKey,
-  accessKeyIssueOptions,
+  parseApiKeyOwner,
+  apiKeyToJson,
+  issueApiKeyToFile,
+  formatIssuedApiKey,
+  apiKeyIssueOptions,
   authMountOption,
-  resolveAccessKeyOutputFile,
+  resolveApiKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportAccessKeyReuse,
-  awaitAccessKeyReplication,
+  reportIdempotentApiKeyResult,
+  awaitApiKeyReplication,
 } from './options.ts';
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
@@ -26,7 +26,7 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'the auth role that the API key belongs to' }],
   options: {
     holder: { value: 'NAME', description: "the API key's owner, as shown by quorate access key list" },
-    ...accessKeyIssueOptions,
+    ...apiKeyIssueOptions,
     overlap: { value: 'TIME', description: 'how long the old key stays valid after rotation (default: 24h)' },
     wait: { description: 'wait until the --overlap period is over, then revoke the old key' },
     ...authMountOption,
@@ -45,7 +45,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [role = '']) {
     parseAuthRole(role, values.mount);
-    const holder = parseAccessKeyOwner(values.holder);
+    const holder = parseApiKeyOwner(values.holder);
     const overlap = parseSecondsOption('overlap', values.overlap ?? '24h') ?? 0;
     const [ttl, wrap, once] = [
       parseSecondsOption('ttl', values.ttl),
@@ -55,12 +55,12 @@ export const command = defineCommand({
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined');
     }
-    const output = resolveAccessKeyOutputFile(context, values.output);
+    const output = resolveApiKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await loadAccessKeyManager(session, role, values.mount);
+    const keys = await openApiKeyClientForRole(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
-    const ask = async (): Promise<AccessKeyRequest> => {
+    const ask = async (): Promise<ApiKeyRequest> => {
       const old = currentKey(await keys.list(), holder, role);
       return {
         holder,
@@ -70,13 +70,13 @@ export const command = defineCommand({
         replaces: { accessor: old.accessor, until: Date.now() + overlap * 1000 },
       };
     };
-    const key = await issueAccessKeyToFile(
+    const key = await issueApiKeyToFile(
       output,
       async () => rotated(await keys.issue(ask, { wrap, once })),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    reportAccessKeyReuse(context, key);
-    await awaitAccessKeyReplication(context, keys, key);
+    reportIdempotentApiKeyResult(context, key);
+    await awaitApiKeyReplication(context, keys, key);
     const file = values.output ?? '';
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];
     if (values.wait === true) {
@@ -90,9 +90,9 @@ export const command = defineCommand({
       });
       await keys.end(replaced);
     }
-    const result = { ...accessKeyToJson(at, key), roleId, file, oldRevoked: values.wait === true };
+    const result = { ...apiKeyToJson(at, key), roleId, file, oldRevoked: values.wait === true };
     context.output.result(result, () => [
-      ...formatIssuedAccessKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+      ...formatIssuedApiKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
       values.wait === true
         ? `      the old key, ${replaced}, is revoked`
         : `      the old key, ${replaced}, stays valid until you revoke it`,
@@ -102,7 +102,7 @@ export const command = defineCommand({
 });
 
 /** @throws QuorateError `usage`. */
-function rotated(key: AccessKeyIssueResult): AccessKeyIssueResult {
+function rotated(key: ApiKeyIssueResult): ApiKeyIssueResult {
   if (key.replaces !== undefined) return key;
   key.secret.wipe();
   throw new QuorateError('usage', 'this idempotency key was already used with quorate access key issue for this role', {
@@ -111,7 +111,7 @@ function rotated(key: AccessKeyIssueResult): AccessKeyIssueResult {
 }
 
 /** The one key of a holder that no other has replaced yet. @throws QuorateError `lease-unknown`, `usage`. */
-function currentKey(keys: readonly AccessKey[], holder: string, role: string): AccessKey {
+function currentKey(keys: readonly ApiKey[], holder: string, role: string): ApiKey {
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
   if (key === undefined) {

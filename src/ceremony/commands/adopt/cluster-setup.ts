@@ -16,7 +16,7 @@ import { type ResourceChange, diffResources } from '../../../vault/setup/diff.ts
 import { renderPolicyHcl, type VaultResource } from '../../../vault/setup/resource.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
-import type { RejectedAppRole } from './detect-rejected-approle.ts';
+import type { AppRoleWithRejectedCredentials } from './detect-rejected-approle.ts';
 import type { AdministratorSession } from './select-cluster.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
@@ -162,7 +162,7 @@ export async function applyClusterSetup(
   { output, signal }: CommandContext,
   { session, changes, needs }: ClusterSetupPlan,
   secretIdFile: string | undefined,
-  refused: RejectedAppRole | undefined,
+  refused: AppRoleWithRejectedCredentials | undefined,
 ): Promise<string | undefined> {
   const remade = changes.find(({ resource, state }) => resource.path === needs.role.path && state === 'new');
   await applyResourceChanges(session, changes, {

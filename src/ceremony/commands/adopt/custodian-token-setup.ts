@@ -5,8 +5,8 @@ import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { VaultResource } from '../../../vault/setup/resource.ts';
 import type { CeremonyPrerequisites } from '../../adopt/prerequisites.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/custodian-token-role.ts';
-import { askRemoteCustodians } from '../remote-custodians-option.ts';
+import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from '../../remote/custodian-token-role.ts';
+import { askWhetherCustodiansAreRemote } from '../remote-custodians-option.ts';
 import type { AdministratorSession } from './select-cluster.ts';
 
 interface RemoteOptions {
@@ -40,7 +40,7 @@ export async function addCustodianTokenPrerequisites(
   const { path, mount } = needs.role;
   const current = listPolicies(await read(path));
   const hasPolicy = current.includes(REMOTE_CEREMONY_POLICY);
-  const isWanted = (await askRemoteCustodians(context, answer, mayAsk && !hasPolicy)) === true;
+  const isWanted = (await askWhetherCustodiansAreRemote(context, answer, mayAsk && !hasPolicy)) === true;
   if (!isWanted && !hasPolicy) return { needs, advice: [] };
   const login = needs.login.map((one) => (one.path === path ? withRemotePolicy(one) : one));
   if (!isWanted) return { needs: { ...needs, login }, advice: [] };
@@ -52,7 +52,7 @@ export async function addCustodianTokenPrerequisites(
     (await read(`${path}/role-id`))['role_id'] === auth['role-id'];
   const common: readonly VaultResource[] = [
     ...needs.common,
-    ...buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one): VaultResource => ({
+    ...buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount).map((one): VaultResource => ({
       kind: 'plain',
       ...one,
     })),

@@ -6,7 +6,7 @@ import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { AdministratorSession } from './select-cluster.ts';
 
 /** The login that quorate.yaml has for ceremonies, where the cluster refuses it and it can be made anew. */
-export interface RejectedAppRole {
+export interface AppRoleWithRejectedCredentials {
   /** Kept, so that no copy of quorate.yaml has to change. */
   readonly roleId: string;
   readonly secretIdFile: string;
@@ -16,12 +16,12 @@ export interface RejectedAppRole {
  * Whether the AppRole of ceremonies was deleted, or its secret id is gone. Any other login is its owner's to mend.
  * @throws QuorateError the servers' fault when they do not answer.
  */
-export async function findRejectedAppRole(
+export async function findAppRoleWithRejectedCredentials(
   context: CommandContext,
   { session, limited }: AdministratorSession,
   auth: AuthSettings | undefined,
   { mount, path }: CeremonyAppRole,
-): Promise<RejectedAppRole | undefined> {
+): Promise<AppRoleWithRejectedCredentials | undefined> {
   if (limited || auth?.method !== 'approle' || auth.mount !== mount) return undefined;
   const { 'role-id': roleId, 'secret-id-file': secretIdFile } = auth;
   // A wrapped secret id opens once: to try it would use it up.

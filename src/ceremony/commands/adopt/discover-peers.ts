@@ -15,7 +15,7 @@ import {
 } from '../../adopt/cluster-members.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { checkEveryMemberIsPod } from './kubernetes.ts';
+import { checkPodsIncludeAllClusterMembers } from './kubernetes.ts';
 import type { AdministratorSession, ClusterToAdopt } from './select-cluster.ts';
 
 interface FoundPeers {
@@ -43,7 +43,7 @@ export async function discoverPeers(
   { explicit, check }: FindOptions,
 ): Promise<FoundPeers> {
   if (described.kubernetes !== undefined) {
-    await checkEveryMemberIsPod(context, peers, session, seal.clusterId);
+    await checkPodsIncludeAllClusterMembers(context, peers, session, seal.clusterId);
     return { added: [], lost: [] };
   }
   const { signal, output, prompts } = context;

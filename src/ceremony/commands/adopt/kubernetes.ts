@@ -72,7 +72,7 @@ export async function readKubernetesOptions(
  * Checks that the pods are the whole cluster, and warns of each pod that cannot be used now.
  * @throws QuorateError `cluster-mismatch`.
  */
-export async function checkEveryMemberIsPod(
+export async function checkPodsIncludeAllClusterMembers(
   { output, signal }: CommandContext,
   pods: readonly Peer[],
   session: PeerSession,

@@ -10,7 +10,7 @@ import type { ConfigDraft } from '../../../cli/connect-cluster/config-draft.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
-import { getVaultVariableName, getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/cli-name.ts';
 import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
 
 interface AdoptTargetOptions extends KubernetesOptionValues {
@@ -149,7 +149,7 @@ export async function logInAsAdministrator(
       return { session, peers: cluster.peers, seal, limited: true };
     }
     throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
-      hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or give --login userpass,username=NAME.`,
+      hint: `Log in with ${getVaultCliName()} login, set ${getVaultEnvVariableName('TOKEN')}, or give --login userpass,username=NAME.`,
     });
   }
 }

@@ -8,7 +8,7 @@ export function buildAuthConfigSnippet(file: string, text: string, cluster: stri
 }
 
 /** A whole quorate.yaml for a server that only the environment names. The environment's CA still applies to it. */
-export function buildConfigSnippet(
+export function buildNewQuorateYamlSnippet(
   file: string,
   cluster: string,
   addresses: readonly string[],

@@ -5,7 +5,7 @@ import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { readTextFile } from '../../../core/files/files.ts';
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
-import { createCeremonyAdapters } from '../../cli/common-options.ts';
+import { createCeremonyDependencies } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { type PreflightFinding, serialisePreflightFinding } from '../../preflight/findings.ts';
 import { sha256 } from '../../record/line-format.ts';
@@ -39,15 +39,16 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--remote checks the cluster, so it needs --live', { hint: 'Add --live.' });
     }
     const path = resolve(context.cwd, file);
-    const [{ loadCeremonyScript, checkScriptPublicKeys }, tools, policy, { digestToPgpWords }] = await Promise.all([
-      import('../../engine/load-script.ts'),
-      createCeremonyAdapters(context),
-      context.policy(),
-      import('../../record/pgp-word-list.ts'),
-    ]);
+    const [{ loadCeremonyScript, checkCeremonyScriptPublicKeys }, tools, policy, { digestToPgpWords }] =
+      await Promise.all([
+        import('../../engine/load-script.ts'),
+        createCeremonyDependencies(context),
+        context.policy(),
+        import('../../record/pgp-word-list.ts'),
+      ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const { script, kind } = loaded;
-    const { keys, findings } = await checkScriptPublicKeys(
+    const { keys, findings } = await checkCeremonyScriptPublicKeys(
       script,
       dirname(path),
       tools,

@@ -1,15 +1,15 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import type { NodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
-import type { CeremonyContext, WalletNode, WalletNodeSelector } from '../../engine/ceremony-kind.ts';
+import type { MpcNodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
+import type { CeremonyContext, MpcWalletNode, MpcWalletNodeSelector } from '../../engine/ceremony-kind.ts';
 
 /** The node is opened once, because its secret id and its PIN may be good for one use. */
-export function createLazyWalletNodeLoader(
+export function createLazyMpcNodeLoader(
   context: CommandContext,
-  values: NodeOptionValues,
+  values: MpcNodeOptionValues,
 ): NonNullable<CeremonyContext['walletNode']> {
-  let opened: Promise<WalletNode> | undefined;
-  const open = async ({ wallet, node, home }: WalletNodeSelector): Promise<WalletNode> => {
+  let opened: Promise<MpcWalletNode> | undefined;
+  const open = async ({ wallet, node, home }: MpcWalletNodeSelector): Promise<MpcWalletNode> => {
     const [{ loadConfiguredWallet, getShareLocation }, { loadMpcNodeAndLogIn }] = await Promise.all([
       import('../../../wallet/cli/load-wallet.ts'),
       import('../../../wallet/cli/load-mpc-node.ts'),

@@ -53,12 +53,12 @@ export async function runPostInitSetup(
   const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
   const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
-  const { buildAuthConfigSnippet, buildConfigSnippet } = await import('./auth-config-snippet.ts');
+  const { buildAuthConfigSnippet, buildNewQuorateYamlSnippet } = await import('./auth-config-snippet.ts');
   // An existing quorate.yaml describes other clusters, and must not be overwritten.
   const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
   const snippet =
     config?.clusters[cluster.name] === undefined
-      ? buildConfigSnippet(
+      ? buildNewQuorateYamlSnippet(
           newFile,
           cluster.name,
           cluster.peers.map(({ address }) => address),

@@ -2,9 +2,9 @@ import type { PgpKeysByOwner } from '../../shares/pgp-keys.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-script.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { createCeremonyAdapters } from '../../cli/common-options.ts';
-import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createLazyWalletNodeLoader } from './load-wallet-node.ts';
+import { createCeremonyDependencies } from '../../cli/common-options.ts';
+import { createLazyTemporaryServerLauncher } from './temporary-servers.ts';
+import { createLazyMpcNodeLoader } from './load-wallet-node.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
@@ -21,28 +21,31 @@ export async function runLivePreflight(
     import('./runner.ts'),
     import('./resolve-cluster-or-namespace.ts'),
     context.policy(),
-    createCeremonyAdapters(context),
+    createCeremonyDependencies(context),
   ]);
   const place = await resolveCeremonyClusterOrNamespace(context, cluster, script.namespace, held.login);
   try {
-    const walletNode = createLazyWalletNodeLoader(context, {});
+    const walletNode = createLazyMpcNodeLoader(context, {});
     const run: PreflightContext = {
       ...place,
       policy,
       tools,
       scriptFolder,
       walletNode,
-      temporaryServers: createLazyTemporaryServers(context),
+      temporaryServers: createLazyTemporaryServerLauncher(context),
       signal: context.signal,
       ...(isRemote ? { remote: true } : {}),
     };
     const known = addRosterSshKeys(script, place.roster);
     const findings = await kind.preflight(known, run, keys);
     if (!isRemote) return findings;
-    const { checkRemoteCustodians, downgradeCustodianTokenFailures } = await import('../../remote/preflight.ts');
+    const { checkRemoteCustodianPrerequisites, convertCustodianTokenFailuresToWarnings } =
+      await import('../../remote/preflight.ts');
     return [
       ...findings,
-      ...downgradeCustodianTokenFailures(await checkRemoteCustodians(run, { kind, script: known, findings })),
+      ...convertCustodianTokenFailuresToWarnings(
+        await checkRemoteCustodianPrerequisites(run, { kind, script: known, findings }),
+      ),
     ];
   } finally {
     await revokeCeremonyToken(context, held);

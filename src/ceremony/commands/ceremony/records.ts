@@ -16,7 +16,7 @@ export const command = defineCommand({
   ],
   async run(context, values) {
     const [
-      { listRecordedCeremonies, removeRecordOfNoOpCeremony },
+      { listRecordedCeremonies, deleteRecordIfNothingHappened },
       { classifyUnsealOutcome },
       { resolveRecordsFolder },
     ] = await Promise.all([
@@ -30,7 +30,7 @@ export const command = defineCommand({
     const attempts = await listRecordedCeremonies(folder);
     for (const [index, attempt] of attempts.entries()) {
       const state = await classifyUnsealOutcome(attempt, attempts.slice(0, index));
-      if (values.prune === true && (await removeRecordOfNoOpCeremony(attempt.folder))) removed += 1;
+      if (values.prune === true && (await deleteRecordIfNothingHappened(attempt.folder))) removed += 1;
       else if (values.unfinished !== true || state === 'unfinished') kept.push({ ...attempt, state });
     }
     if (values.prune === true) context.output.say(`${formatCount(removed, 'record', 'records')} removed.`);

@@ -17,18 +17,18 @@ import type {
 import { type CeremonyInvitation, deriveVerificationWords } from '../../remote/invitation.ts';
 import {
   type CustodianReceipt,
-  RECEIPT_SIGNATURE_NAMESPACE,
-  hashCustodianReceiptLine,
+  CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
+  hashEncodedCustodianReceipt,
 } from '../../remote/custodian-receipt.ts';
 import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/exchange-folder.ts';
-import {
-  isShareSubmissionTurnRequest,
-  SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
-} from '../../remote/share-submission-queue.ts';
+import { isRequestToJoinShareQueue, SHARE_QUEUE_REQUEST_FILE_SUFFIX } from '../../remote/share-submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';
-import { revokeManuallyIssuedCustodianTokens, revokeInvitationCustodianTokens } from './revoke-custodian-tokens.ts';
+import {
+  revokeManuallyIssuedCustodianTokens,
+  revokeCustodianTokensSentInInvitations,
+} from './revoke-custodian-tokens.ts';
 
 /** What people type in place of a receipt. */
 const STOP_WORDS = new Set(['lost', 'stop']);
@@ -123,7 +123,12 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     try {
       const file = join(place, 'receipt.sig');
       await writeFile(file, signature, { mode: 0o600 });
-      const request = { namespace: RECEIPT_SIGNATURE_NAMESPACE, signature: file, bytes, signal: this.#context.signal };
+      const request = {
+        namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
+        signature: file,
+        bytes,
+        signal: this.#context.signal,
+      };
       const found = await this.#programs.sshKeygen.check(request);
       return found.ok ? found.key : undefined;
     } finally {
@@ -140,7 +145,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     const rosterFile = join(folder, ROSTER_FILE);
     const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
     await this.#broadcast.close(state, roster);
-    await revokeInvitationCustodianTokens({ output }, this.#options, folder);
+    await revokeCustodianTokensSentInInvitations({ output }, this.#options, folder);
     // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
     if (state === 'complete')
       await revokeManuallyIssuedCustodianTokens({ output }, { ...this.#options, signal }, folder);
@@ -151,11 +156,11 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     for (const path of await listExchangeFolderFiles(
       this.#options.folder,
       '.receipt',
-      SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+      SHARE_QUEUE_REQUEST_FILE_SUFFIX,
     )) {
       const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;
-      await (isShareSubmissionTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
+      await (isRequestToJoinShareQueue(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
         this.#readFiles.add(path),
       );
       if (this.#isFirstChannel(text, 'folder')) return text;
@@ -171,7 +176,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   #isFirstChannel(line: string, channel: 'folder' | 'mailbox'): boolean {
-    const digest = hashCustodianReceiptLine(line);
+    const digest = hashEncodedCustodianReceipt(line);
     if (!this.#firstChannel.has(digest)) this.#firstChannel.set(digest, channel);
     return this.#firstChannel.get(digest) === channel;
   }

@@ -54,7 +54,7 @@ export function findConfiguredRosterFile(
  * A reviewed script is for what it names, whatever the environment says.
  * @throws QuorateError `usage` when options or environment name another namespace.
  */
-export function assertScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
+export function assertCeremonyScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
   const script = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
   throw new QuorateError('usage', `the ceremony script is for ${script}, not for the namespace ${cluster.namespace}`, {
@@ -69,7 +69,7 @@ const FATAL_SEAL_STATUS_CODES = new Set<string>(['server-unsupported', 'token-mi
  * Where no peer tells of the namespace's seal for want of a token, or because it has none.
  * @throws QuorateError `server-unsupported`, `token-missing`, `denied`.
  */
-export async function assertNamespaceSealReadable(
+export async function assertNamespaceSealStatusReadable(
   { cluster }: CeremonyClusterOrNamespace,
   signal: AbortSignal,
 ): Promise<void> {

@@ -29,8 +29,8 @@ export const command = defineCommand({
   async run(context, values, [record = '']) {
     const [
       { loadCeremonyScript },
-      { getOpeningEvent },
-      { locateRecord, SCRIPT_FILE },
+      { getCeremonyOpenedEvent },
+      { locateRecord, CEREMONY_SCRIPT_FILE },
       { readRecord },
       { runCeremonyWithSummary },
     ] = await Promise.all([
@@ -42,14 +42,17 @@ export const command = defineCommand({
     ]);
     const place = await locateRecord(resolve(context.cwd, record));
     const { lines } = await readRecord(place.record);
-    const opened = getOpeningEvent(lines);
-    const loaded = await loadCeremonyScript(await readTextFile(join(place.folder, SCRIPT_FILE)), SCRIPT_FILE);
+    const opened = getCeremonyOpenedEvent(lines);
+    const loaded = await loadCeremonyScript(
+      await readTextFile(join(place.folder, CEREMONY_SCRIPT_FILE)),
+      CEREMONY_SCRIPT_FILE,
+    );
     // A single server was not called by a name of quorate.yaml.
     const { login, ...choice } = pickClusterOptions(values);
     const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
     const cluster = await context.cluster({ ...servers, ...omitUndefined({ login }) });
     const named = values['script-folder'];
-    const scriptFile = opened.scriptFile ?? SCRIPT_FILE;
+    const scriptFile = opened.scriptFile ?? CEREMONY_SCRIPT_FILE;
     const scriptFolder = named === undefined ? dirname(resolve(context.cwd, scriptFile)) : resolve(context.cwd, named);
     return runCeremonyWithSummary(context, {
       loaded,

@@ -43,7 +43,7 @@ export async function revokeManuallyIssuedCustodianTokens(
 }
 
 /** Revokes the tickets in a ceremony's invitations. It only warns, so that it never hides the ceremony's own result. */
-export async function revokeInvitationCustodianTokens(
+export async function revokeCustodianTokensSentInInvitations(
   { output }: Pick<CommandContext, 'output'>,
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
   folder: string,

@@ -6,25 +6,29 @@ import type { CeremonyAdminSession, CommandContext } from '../../../cli/command-
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { ExternalPrograms } from '../../../core/programs/external-programs.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
-import { parseAcceptedFailedChecks, createCeremonyAdapters, readQuorateBuildInfo } from '../../cli/common-options.ts';
+import {
+  parseAcceptedFailedChecks,
+  createCeremonyDependencies,
+  readQuorateBuildInfo,
+} from '../../cli/common-options.ts';
 import { createTerminalParticipantPrompts } from '../../cli/terminal-participant-prompts.ts';
 import {
   resolveCeremonyClusterOrNamespace,
-  assertScriptNamespaceMatches,
-  assertNamespaceSealReadable,
+  assertCeremonyScriptNamespaceMatches,
+  assertNamespaceSealStatusReadable,
 } from './resolve-cluster-or-namespace.ts';
 import type { RemoteCustodianExchange } from './remote-custodian-exchange.ts';
 import { installNewRoster } from './install-roster.ts';
 import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
-import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createLazyWalletNodeLoader } from './load-wallet-node.ts';
+import { createLazyTemporaryServerLauncher } from './temporary-servers.ts';
+import { createLazyMpcNodeLoader } from './load-wallet-node.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { pinOptions } from '../../../hsm/cli/pin-options.ts';
+import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../memory-swap-warning.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What the options of a command say of how its ceremony is run. */
-interface CeremonyRunFlags extends OptionValues<typeof pinOptions> {
+interface CeremonyRunFlags extends OptionValues<typeof hsmPinOptions> {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
   readonly 'reset'?: boolean;
@@ -62,12 +66,15 @@ export async function runOrResumeCeremony(
   context: CommandContext,
   options: CeremonyRunOptions,
 ): Promise<CeremonyOutcome> {
-  const [{ startCeremony, resumeCeremony }, { removeRecordOfNoOpCeremony, findUnfinishedKeyChangeCeremony }, programs] =
-    await Promise.all([
-      import('../../engine/engine.ts'),
-      import('../../engine/ceremony-history.ts'),
-      context.programs(),
-    ]);
+  const [
+    { startCeremony, resumeCeremony },
+    { deleteRecordIfNothingHappened, findUnfinishedKeyChangeCeremony },
+    programs,
+  ] = await Promise.all([
+    import('../../engine/engine.ts'),
+    import('../../engine/ceremony-history.ts'),
+    context.programs(),
+  ]);
   assertTerminalForManualSteps(context, options);
   await warnIfSwapEnabled(context);
   const { cluster, values } = options;
@@ -115,7 +122,7 @@ export async function runOrResumeCeremony(
     return await finish(outcome);
   } catch (error) {
     if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
-    if (folder !== undefined && options.resume === undefined && (await removeRecordOfNoOpCeremony(folder))) {
+    if (folder !== undefined && options.resume === undefined && (await deleteRecordIfNothingHappened(folder))) {
       context.output.say();
       context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
     } else if (folder !== undefined && !isQuorateError(error, 'usage')) {
@@ -187,17 +194,17 @@ async function buildCeremonyEnvironment(
   const { output } = context;
   const { cluster, loaded, values, sources } = options;
   const { namespace } = loaded.script;
-  if (options.resume === undefined) assertScriptNamespaceMatches(cluster, namespace);
+  if (options.resume === undefined) assertCeremonyScriptNamespaceMatches(cluster, namespace);
   const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, held.login);
-  await assertNamespaceSealReadable(place, context.signal);
+  await assertNamespaceSealStatusReadable(place, context.signal);
   return {
     ...place,
     policy: cluster.policy,
-    tools: await createCeremonyAdapters(context),
+    tools: await createCeremonyDependencies(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
-    walletNode: createLazyWalletNodeLoader(context, values),
-    temporaryServers: createLazyTemporaryServers(context),
+    walletNode: createLazyMpcNodeLoader(context, values),
+    temporaryServers: createLazyTemporaryServerLauncher(context),
     quorate: await readQuorateBuildInfo(),
     accepted: parseAcceptedFailedChecks(values),
     people: createTerminalParticipantPrompts(context, programs, {

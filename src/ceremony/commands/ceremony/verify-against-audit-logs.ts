@@ -2,7 +2,7 @@ import { dirname, resolve } from 'node:path';
 import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
-import { openAuditLogArguments } from '../../../vault/audit/read.ts';
+import { openAuditLogsFromArguments } from '../../../vault/audit/read.ts';
 import { RecordedCeremonies } from '../../record/audit/recorded-ceremonies.ts';
 import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../../record/audit/verify.ts';
 import type { RecordLocation } from '../../record/folder.ts';
@@ -28,7 +28,7 @@ export async function verifyRecordAgainstAuditLogs(
     return await output.progress('reading the audit logs', () =>
       verifyAgainstAuditLogs({
         lines,
-        logs: openAuditLogArguments(logs, context),
+        logs: openAuditLogsFromArguments(logs, context),
         others: async () => {
           const beside = new RecordedCeremonies(dirname(resolve(folder)));
           await beside.refresh();

@@ -3,12 +3,12 @@ import * as v from 'valibot';
 import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import {
-  createCustodianScriptEntry,
+  createCeremonyScriptCustodianEntry,
   formatPgpFingerprint,
-  renderCustodianScriptEntry,
-  type CustodianScriptEntry,
+  renderCeremonyScriptCustodianEntry,
+  type CeremonyScriptCustodianEntry,
 } from '../../custodian/ceremony-script-entry.ts';
-import { toSignatureFileStem } from '../../record/participants.ts';
+import { toSignatureFileBaseName } from '../../record/participants.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { exportSshKeyFromPgpKey } from '../../../core/openpgp/custodian-key.ts';
@@ -22,7 +22,7 @@ const DEFAULT_MIN_VALIDITY_DAYS = 365;
 
 /** The extras of a key from `custodian init`, which is an SSH key too. */
 interface Signer {
-  readonly entry: CustodianScriptEntry;
+  readonly entry: CeremonyScriptCustodianEntry;
   /** A line for an allowed signers file (ssh-keygen(1)). */
   readonly allowedSigner: string;
 }
@@ -63,9 +63,9 @@ async function describeSigner(file: string, bytes: Uint8Array, facts: PgpPublicK
   if (!parsed.success || ssh === undefined) return undefined;
   const [name] = parsed.output;
   // Records and rosters spell the principal differently when the name has accents.
-  const principals = new Set([toSignatureFileStem(name), slugifyPersonName(name)]);
+  const principals = new Set([toSignatureFileBaseName(name), slugifyPersonName(name)]);
   return {
-    entry: createCustodianScriptEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
+    entry: createCeremonyScriptCustodianEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
     allowedSigner: `${[...principals].join(',')} ${ssh.line}`,
   };
 }
@@ -167,7 +167,7 @@ function formatKeyVerdict(verdict: KeyVerdict, paint: TextColours): readonly str
     `${paint.good('ok')}    ${file}   ${userIds.map(replaceControlCharacters).join(', ')}`,
     `      ${formatPgpFingerprint(fingerprint)}`,
     `      ${algorithm}, ${end}`,
-    ...(verdict.signer === undefined ? [] : ['', ...renderCustodianScriptEntry(verdict.signer.entry), '']),
+    ...(verdict.signer === undefined ? [] : ['', ...renderCeremonyScriptCustodianEntry(verdict.signer.entry), '']),
   ];
 }
 

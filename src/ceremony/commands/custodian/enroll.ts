@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
 import {
-  createEnrollmentClaim,
+  createCustodianEnrollment,
   mergeEnrollmentsIntoRoster,
-  parseEnrollmentClaimFile,
-  renderEnrollmentClaimFile,
+  parseCustodianEnrollmentFile,
+  renderCustodianEnrollmentFile,
   createRosterFromEnrollments,
 } from '../../roster/enrollment-files.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
@@ -87,7 +87,7 @@ export const command = defineCommand({
       if (args.length > 0)
         throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
-      await writeResult(context, values.output, claim, renderEnrollmentClaimFile(claim));
+      await writeResult(context, values.output, claim, renderCustodianEnrollmentFile(claim));
       if (values.output !== undefined) {
         context.output.say(`Wrote ${values.output}, which does not contain the share.`);
         context.output.say('Send it to your administrator.');
@@ -95,7 +95,7 @@ export const command = defineCommand({
       return undefined;
     }
     const claims = await Promise.all(
-      args.map(async (file) => parseEnrollmentClaimFile(await readTextFile(resolve(context.cwd, file)), file)),
+      args.map(async (file) => parseCustodianEnrollmentFile(await readTextFile(resolve(context.cwd, file)), file)),
     );
     const place = resolve(context.cwd, merge);
     const roster = await ignoreMissingFile(loadRoster(place));
@@ -118,7 +118,10 @@ export const command = defineCommand({
   },
 });
 
-async function claimShare(context: CommandContext, values: Values): Promise<ReturnType<typeof createEnrollmentClaim>> {
+async function claimShare(
+  context: CommandContext,
+  values: Values,
+): Promise<ReturnType<typeof createCustodianEnrollment>> {
   const own = await openCustodianKeys(context, { ...values, quietsTerminal: false });
   const { identity } = own;
   const { cluster, holder = identity?.name } = values;
@@ -132,7 +135,7 @@ async function claimShare(context: CommandContext, values: Values): Promise<Retu
   try {
     const share = parseShare(text, { single: values.single === true });
     try {
-      return createEnrollmentClaim(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
+      return createCustodianEnrollment(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
     } finally {
       share.bytes.wipe();
     }

@@ -4,7 +4,10 @@ import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
 import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { assertNoCustodianIdentity, saveCustodianIdentity } from '../../custodian/identity.ts';
-import { createCustodianScriptEntry, renderCustodianScriptEntry } from '../../custodian/ceremony-script-entry.ts';
+import {
+  createCeremonyScriptCustodianEntry,
+  renderCeremonyScriptCustodianEntry,
+} from '../../custodian/ceremony-script-entry.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
@@ -78,13 +81,13 @@ export const command = defineCommand({
       await rm(publicFile, { force: true });
       throw error;
     });
-    const entry = createCustodianScriptEntry(identity, basename(publicFile));
+    const entry = createCeremonyScriptCustodianEntry(identity, basename(publicFile));
     context.output.result({ ...identity, protection: protection.protection, publicFile, home, entry }, () => [
       ...wrapLines(`Created the custodian key of ${name}.`),
       '',
       ...wrapLines(`1. Send your administrator ${output} and this ceremony script entry:`, 80),
       '',
-      ...renderCustodianScriptEntry(entry),
+      ...renderCeremonyScriptCustodianEntry(entry),
       '',
       '2. Read this fingerprint to your administrator on the telephone:',
       `   ${entry.pgp.fingerprint}`,

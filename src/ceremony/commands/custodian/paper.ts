@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { renderPaperCopy } from '../../custodian/paper-copy.ts';
+import { renderSharePaperCopy } from '../../custodian/paper-copy.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { writeNewFileWithCallback, readFileWithLimit } from '../../../core/files/files.ts';
@@ -34,7 +34,7 @@ export const command = defineCommand({
     }
     const stored = await pickStoredShare(context, values);
     const share = await decryptShare(context, values, await readFileWithLimit(stored.file), stored);
-    const sheet = renderPaperCopy(share.bytes, stored);
+    const sheet = renderSharePaperCopy(share.bytes, stored);
     try {
       await writeNewFileWithCallback(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
     } finally {

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { withSigningPrompts } from '../../../cli/terminal/passphrase-prompts.ts';
+import { withSshPassphrasePrompts } from '../../../cli/terminal/passphrase-prompts.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { SshSigner } from '../../../core/programs/ssh-keygen.ts';
 import { openCustodianKeys } from '../../cli/custodian-keys.ts';
@@ -39,7 +39,7 @@ export async function chooseSshSigner(
   const withFile = async (name: string, file: string): Promise<Signer> => ({
     name,
     key: resolve(context.cwd, file),
-    sshKeygen: withSigningPrompts(context, (await context.programs()).sshKeygen, { owner: name, object }),
+    sshKeygen: withSshPassphrasePrompts(context, (await context.programs()).sshKeygen, { owner: name, object }),
   });
   if (key !== undefined && as !== undefined) return withFile(as, key);
   const keys = await openCustodianKeys(context, { ...values, quietsTerminal: false });

@@ -2,7 +2,7 @@ import { selectStoredShare } from '../../custodian/choose-share.ts';
 import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { type StoredShareWithState, type ShareInventory, buildShareInventory } from '../../custodian/share-state.ts';
 import {
-  markStoredSharesAsActivated,
+  markStoredSharesListedInRoster,
   readLastCeremonyRoster,
   readCustodianShareStore,
   saveCustodianShare,
@@ -104,6 +104,6 @@ export async function saveShareListedInRoster(
   message: Uint8Array,
 ): Promise<StoredCustodianShare> {
   const stored = await saveCustodianShare(home, listed.facts, message);
-  await markStoredSharesAsActivated(home, listed.roster);
+  await markStoredSharesListedInRoster(home, listed.roster);
   return stored;
 }

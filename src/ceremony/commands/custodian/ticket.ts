@@ -11,7 +11,7 @@ import {
 } from '../../remote/custodian-tokens.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
-import { getOpeningEvent } from '../../record/events.ts';
+import { getCeremonyOpenedEvent } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
@@ -20,7 +20,7 @@ import { writeNewFileWithCallback, readTextFile } from '../../../core/files/file
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
+import { recordPlannedVaultChanges } from '../../../cli/record-setup-changes.ts';
 
 const DEFAULT_TICKET_TTL_MINUTES = 120;
 const MAX_WRAP_TTL_MINUTES = 60;
@@ -87,7 +87,7 @@ export const command = defineCommand({
     const { session } = await context.login(peer, cluster.auth);
     const login: CustodianTokenIssuer = {
       session,
-      announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate custodian ticket', paths),
+      announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate custodian ticket', paths),
     };
     try {
       if (issue !== undefined) await issueTicketFile(context, login, { ...issue, ceremony, home }, invitation);
@@ -129,7 +129,7 @@ function parseTicketRequest(values: Values): TicketRequest {
 
 async function readCeremonyIdentity(path: string): Promise<{ readonly ceremony: string; readonly cluster: string }> {
   const { lines } = await readRecord((await locateRecord(path)).record);
-  const { id, cluster } = getOpeningEvent(lines);
+  const { id, cluster } = getCeremonyOpenedEvent(lines);
   return { ceremony: id, cluster };
 }
 

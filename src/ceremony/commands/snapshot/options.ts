@@ -17,7 +17,7 @@ export const snapshotRosterOptions = {
 } as const;
 
 /** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */
-export function buildSnapshotScriptFields(
+export function buildSnapshotCeremonyScriptFields(
   { cwd }: Pick<CommandContext, 'cwd'>,
   file: string,
   { generation, roster }: OptionValues<typeof snapshotRosterOptions>,

@@ -1,7 +1,7 @@
 import { defineCommand } from '../../../cli/command.ts';
 import { pickClusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
-import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
+import { snapshotRosterOptions, buildSnapshotCeremonyScriptFields } from './options.ts';
 
 /** `quorate snapshot restore`: onto empty servers, or in place. */
 export const command = defineCommand({
@@ -31,7 +31,7 @@ export const command = defineCommand({
     { command: 'quorate ceremony new restore-snapshot', text: 'creates a ceremony script to review first' },
   ],
   async run(context, values, [file = '']) {
-    const entries = buildSnapshotScriptFields(context, file, values);
+    const entries = buildSnapshotCeremonyScriptFields(context, file, values);
     if (values['in-place'] === true && values.yes !== true) {
       const { name } = await context.cluster(pickClusterOptions(values));
       const question = `All data written to ${name} after the snapshot will be lost.`;

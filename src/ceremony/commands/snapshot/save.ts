@@ -4,7 +4,7 @@ import { defineCommand } from '../../../cli/command.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { describeQuorum } from '../../snapshot/inspect.ts';
+import { formatThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
 import { revokeCeremonyToken } from '../ceremony/runner.ts';
@@ -55,7 +55,7 @@ export const command = defineCommand({
         ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
         [
           'shares',
-          `${describeQuorum(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
+          `${formatThresholdAndShareCount(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
         ],
         ...deleted.map((one) => ['deleted', formatRelativePath(cwd, one)]),
       ]),
@@ -72,5 +72,5 @@ function checkRoster(manifest: SnapshotManifest, roster: Roster | undefined): st
     return `The cluster's keys have changed, but the custodian roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;
   }
   if (roster === undefined || manifest.roster !== undefined) return undefined;
-  return `The custodian roster does not describe this cluster's ${describeQuorum(manifest)} shares. ${kept} Copy the current roster to this machine.`;
+  return `The custodian roster does not describe this cluster's ${formatThresholdAndShareCount(manifest)} shares. ${kept} Copy the current roster to this machine.`;
 }

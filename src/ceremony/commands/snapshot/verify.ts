@@ -4,10 +4,10 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../../../core/text-layout.ts';
 import { SERVER_PRODUCT_NAMES } from '../../../vault/cluster/server-product.ts';
-import { describeQuorum } from '../../snapshot/inspect.ts';
+import { formatThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { loadSnapshot } from '../../snapshot/load.ts';
 import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
-import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
+import { snapshotRosterOptions, buildSnapshotCeremonyScriptFields } from './options.ts';
 
 const { remote: _, ...roomOptions } = clusterWideCeremonyOptions;
 
@@ -48,7 +48,7 @@ export const command = defineCommand({
       return runCeremonyCommand(context, 'verify-snapshot', values, {
         flags: (cluster) => ({
           'title': `Verification of a snapshot of ${cluster}`,
-          ...buildSnapshotScriptFields(context, file, values),
+          ...buildSnapshotCeremonyScriptFields(context, file, values),
           'server': values.server,
           'seal-config': sealConfig === undefined ? undefined : resolve(context.cwd, sealConfig),
           'seal-env': values['seal-env'],
@@ -89,7 +89,7 @@ async function checkFile({ output, cwd }: CommandContext, path: string): Promise
       ['taken', `${formatUtcMinute(taken)} UTC, by ${SERVER_PRODUCT_NAMES[flavour]} ${version ?? ''}`],
       ['contents', `${entries} entries, ${size} bytes, Raft index ${snapshot.raftIndex}`],
       ['seal', seal],
-      ['shares', `${describeQuorum(quorum)}, generation ${generation ?? 'unknown'}`],
+      ['shares', `${formatThresholdAndShareCount(quorum)}, generation ${generation ?? 'unknown'}`],
     ]),
     '',
     ...wrapLines(

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
-import { applyScriptApiWrites } from '../../plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../plan/script-api-writes.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE } from '../../remote/custodian-token-role.ts';
@@ -11,7 +11,7 @@ import {
   logInWithCeremonyCredentials,
   createCeremonyCredentials,
 } from './ceremony-credentials.ts';
-import { listCustodianTokenRoleWrites, addRemoteCustodianPolicy } from './remote-custodians.ts';
+import { buildCustodianTokenRoleRequests, addRemoteCustodianPolicy } from './remote-custodians.ts';
 import type { RootTokenSession } from './root-token-session.ts';
 import type { InitScript } from './script.ts';
 import { findRecordedChecks } from '../../record/events.ts';
@@ -20,14 +20,14 @@ import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 const ROOT_TOKENS = 'root-tokens';
 
 /** The writes that reviewers approved, and the login that remains. */
-export function initialWritesStep(
+export function configureNewClusterStep(
   script: InitScript,
   root: RootTokenSession,
   known: CachedCeremonyPassword,
 ): CeremonyStep {
   const count = script['first-writes'].length;
   const login = script['ceremony-login'];
-  const ticketWrites = listCustodianTokenRoleWrites(script);
+  const ticketWrites = buildCustodianTokenRoleRequests(script);
   const tickets =
     ticketWrites.length === 0
       ? ''
@@ -40,7 +40,7 @@ export function initialWritesStep(
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
-      await applyScriptApiWrites(run, session, [...script['first-writes'], ...ticketWrites]);
+      await applyCeremonyScriptApiWrites(run, session, [...script['first-writes'], ...ticketWrites]);
       if (login !== undefined)
         await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, login), known);
     },

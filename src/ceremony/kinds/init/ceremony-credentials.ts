@@ -7,7 +7,7 @@ import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
 import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
-import { applyScriptApiWrites } from '../../plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../plan/script-api-writes.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-schema.ts';
@@ -117,7 +117,7 @@ async function createAppRole(
   login: CeremonyAuthConfig & { method: 'approle' },
 ): Promise<void> {
   const role = `auth/${login.mount}/role/${login.role}`;
-  await applyScriptApiWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
+  await applyCeremonyScriptApiWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
   const file = resolve(run.scriptFolder, login['secret-id-file']);
   const roleId = await ensureSecretIdFile(root, role, file, { signal: run.signal, onlyOne: true });
   await replaceFile(join(run.folder, ROLE_ID_FILE), `${roleId}\n`);

@@ -1,4 +1,4 @@
-import { applyScriptApiWrites } from '../../plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../plan/script-api-writes.ts';
 import type { PreflightContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../cluster/active-node.ts';
 import { checkCeremonyLock } from '../../cluster/ceremony-lock.ts';
@@ -17,12 +17,14 @@ export function validateNamespaceInit(script: InitScript): readonly string[] {
 }
 
 /** A namespace is made in a cluster that lives, where other ceremonies may run: the lock must be free, as for all of them. */
-export async function checkLockForNamespaceInit(run: PreflightContext): Promise<readonly PreflightFinding[]> {
+export async function checkCeremonyLockBeforeNamespaceInit(
+  run: PreflightContext,
+): Promise<readonly PreflightFinding[]> {
   return withPeerSession(run, await requireRaftLeader(run), async (session) => [await checkCeremonyLock(session)]);
 }
 
 /** The writes that reviewers approved, made in the namespace by the administrator's login. */
-export function namespaceWritesStep(script: InitScript): CeremonyStep {
+export function configureNewNamespaceStep(script: InitScript): CeremonyStep {
   const writes = script['first-writes'];
   return {
     id: 'writes',
@@ -30,6 +32,6 @@ export function namespaceWritesStep(script: InitScript): CeremonyStep {
     who: 'administrator',
     // Each is compared with the server before it is made.
     done: () => false,
-    run: (run) => withActivePeerSession(run, (session) => applyScriptApiWrites(run, session, writes)),
+    run: (run) => withActivePeerSession(run, (session) => applyCeremonyScriptApiWrites(run, session, writes)),
   };
 }

@@ -21,7 +21,7 @@ interface JoinOutcome {
  * Joins the empty pods among `peers` to the active pod, if there is one. Does nothing outside Kubernetes.
  * @throws QuorateError `cancelled`.
  */
-export async function joinEmptyPodsToRaft(
+export async function joinUninitialisedPodsToRaft(
   run: CeremonyContext,
   peers: readonly Peer[] = run.cluster.peers,
 ): Promise<JoinOutcome> {
@@ -56,7 +56,7 @@ export async function unsealWhileJoiningPodsToRaft(run: CeremonyContext, unseal:
   const reported = new Set<string>();
   const keepJoining = async (): Promise<QuorateError | undefined> => {
     for (;;) {
-      const { isComplete, failures } = await joinEmptyPodsToRaft(run);
+      const { isComplete, failures } = await joinUninitialisedPodsToRaft(run);
       for (const { message } of failures) {
         if (!reported.has(message)) run.people.say(`  ${message}. Trying again.`);
         reported.add(message);

@@ -2,14 +2,16 @@ import { type PreflightFinding, preflightNotice } from '../../preflight/findings
 import type { ApiWrite } from '../../plan/script-api-writes.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/custodian-token-role.ts';
+import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from '../../remote/custodian-token-role.ts';
 import type { CeremonyAuthConfig } from './auth-schema.ts';
 import type { InitScript } from './script.ts';
 
 /** The effects of `remote-custodians` in an init script. */
 
-export function listCustodianTokenRoleWrites(script: InitScript): readonly ApiWrite[] {
-  return script['remote-custodians'] === true ? buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount) : [];
+export function buildCustodianTokenRoleRequests(script: InitScript): readonly ApiWrite[] {
+  return script['remote-custodians'] === true
+    ? buildCustodianTokenRoleAndPolicyRequests(CEREMONY_LOCK_LOCATION.mount)
+    : [];
 }
 
 export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuthConfig): CeremonyAuthConfig {
@@ -23,7 +25,7 @@ export function validateRemoteCustodians(script: InitScript): readonly string[] 
       'remote-custodians cannot be combined with namespace: the token role for custodians does not cover namespaces',
     ];
   }
-  return listCustodianTokenRoleWrites(script)
+  return buildCustodianTokenRoleRequests(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
     .map(({ path }) => `first-writes: ${path} is also written by remote-custodians; remove one of the two`);
 }

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile } from '../../../core/files/files.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/save.ts';
+import { saveRosterInRecordFolder, ROSTER_FILE } from '../../roster/save.ts';
 import { parseRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/confirm-share-decryption.ts';
@@ -46,7 +46,7 @@ export function writeInitialRosterStep(script: InitScript): CeremonyStep {
       const seal = await peer?.sealStatus({ signal: run.signal });
       if (seal?.sealed !== false)
         throw new QuorateError('sealed', 'cannot read the cluster id: the first peer is sealed');
-      await saveRosterWithRecord(run, buildInitialRoster(script, run, seal.recoverySeal, seal.clusterId));
+      await saveRosterInRecordFolder(run, buildInitialRoster(script, run, seal.recoverySeal, seal.clusterId));
     },
   };
 }

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
 import { apiWriteSchema } from '../../plan/script-api-writes.ts';
-import { COMMON_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/script-schema.ts';
 import { ceremonyAuthSchema } from './auth-schema.ts';
 
 /** The script of an init: who gets a share, what is written first, and which login remains. */
 export const initScriptSchema = v.strictObject({
   'ceremony': v.literal('init'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   'shares': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
   'threshold': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
   'custodians': v.pipe(v.array(custodianSchema), v.minLength(1)),

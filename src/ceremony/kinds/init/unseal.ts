@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
-import { isFindingAccepted } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
@@ -62,7 +62,10 @@ async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void
 
 /** A pod that restarts after the preflight must not be left out unnoticed. */
 async function assertPodsOpen(run: CeremonyContext): Promise<void> {
-  if (isFindingAccepted(run, 'reachable') || run.cluster.peers.every(({ settings }) => settings.pod === undefined))
+  if (
+    isFailedCheckOverridden(run, 'reachable') ||
+    run.cluster.peers.every(({ settings }) => settings.pod === undefined)
+  )
     return;
   const closed = (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
   if (closed.length > 0) throw stillSealed(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));

@@ -14,7 +14,7 @@ import {
   fetchMigrationStatus,
   MIGRATION_STAGE_CHECK,
 } from './migration-status.ts';
-import { type MigrateSealScript, SHAMIR_SEAL_TYPE, getShareTypeForSeal } from './script.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE, getUnsealOrRecoveryShareType } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 /** `before`: the cluster's keys are under the old seal. `after`: they are under the new one. */
@@ -147,7 +147,7 @@ async function openSealed(
   }
   if (run.remote !== undefined)
     throw new QuorateError('usage', REMOTE_MIGRATION_UNSUPPORTED, { hint: 'Resume the ceremony without --remote.' });
-  const name = `the ${getShareTypeForSeal(seal.migration ? script.from : script.to)} shares`;
+  const name = `the ${getUnsealOrRecoveryShareType(seal.migration ? script.from : script.to)} shares`;
   const left = await unsealPeers(run, [{ peer, seal }], {
     set: getCurrentShareSet(run, name),
     migrate: seal.migration,

@@ -95,7 +95,7 @@ export function isPeerOnNewSeal(
 }
 
 /** Whether the peer says that the cluster's keys are under the new seal; where both are of one type, a leader that is over. */
-export function areKeysUnderNewSeal(
+export function areKeysEncryptedByNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   peer: Peer,
   look: SealMigrationStatus,

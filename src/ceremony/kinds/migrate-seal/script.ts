@@ -1,6 +1,10 @@
 import * as v from 'valibot';
 import { mayContainSecret } from '../../../core/secret-detection.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, singleLineTextSchema } from '../../engine/script-schema.ts';
+import {
+  COMMON_CEREMONY_SCRIPT_FIELDS,
+  scriptFilePathSchema,
+  singleLineTextSchema,
+} from '../../engine/script-schema.ts';
 
 /** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));
@@ -21,7 +25,7 @@ const stanza = v.pipe(
 
 export const migrateSealScriptSchema = v.strictObject({
   'ceremony': v.literal('migrate-seal'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   'from': type,
   'to': type,
   /** Printed when it is wanted; without them only the types are named. */
@@ -46,5 +50,5 @@ export type MigrateSealScript = v.InferOutput<typeof migrateSealScriptSchema>;
 export const SHAMIR_SEAL_TYPE = 'shamir';
 
 /** What the shares are called before the seal is changed, and after. */
-export const getShareTypeForSeal = (seal: string): 'unseal' | 'recovery' =>
+export const getUnsealOrRecoveryShareType = (seal: string): 'unseal' | 'recovery' =>
   seal === SHAMIR_SEAL_TYPE ? 'unseal' : 'recovery';

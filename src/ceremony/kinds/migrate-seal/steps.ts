@@ -5,7 +5,7 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import type { SubmittedShare } from '../../shares/share-prompt.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
 import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/raft-quorum-checks.ts';
-import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { takeCeremonySnapshot } from '../../rotation/pre-rotation-snapshot.ts';
@@ -18,7 +18,7 @@ import {
 } from './migrate-peer.ts';
 import {
   describeMigrationStatus,
-  areKeysUnderNewSeal,
+  areKeysEncryptedByNewSeal,
   isPeerOnNewSeal,
   fetchMigrationStatus,
   fetchClusterMigrationStatus,
@@ -64,7 +64,7 @@ async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): 
 /** Whether the cluster's keys are under the new seal: a peer that has it in its configuration leads, or says so. */
 async function areMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
   const looks = await fetchClusterMigrationStatus(run);
-  return looks.some(({ peer, look }) => areKeysUnderNewSeal(run, peer, look, seals));
+  return looks.some(({ peer, look }) => areKeysEncryptedByNewSeal(run, peer, look, seals));
 }
 
 export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
@@ -117,7 +117,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
       for (;;) {
         const looks = await fetchClusterMigrationStatus(run);
         const leader = looks.find(({ look }) => look.kind === 'open' && look.leads);
-        if (leader !== undefined && areKeysUnderNewSeal(run, leader.peer, leader.look, script)) {
+        if (leader !== undefined && areKeysEncryptedByNewSeal(run, leader.peer, leader.look, script)) {
           await recordMigrationStage(run, leader.peer, leader.look, { state: 'open', to, migration: false });
           return;
         }
@@ -145,7 +145,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
 
 /** Hours may have passed since the preflight, and the next action puts the keys under the new seal. */
 async function assertSealWorks(run: CeremonyContext, script: MigrateSealScript): Promise<void> {
-  if (isFindingAccepted(run, NEW_SEAL_CHECK)) return;
+  if (isFailedCheckOverridden(run, NEW_SEAL_CHECK)) return;
   for (const { code, ok, finding, mend } of (await checkTransitSeal(script, run)).map(serialisePreflightFinding)) {
     await run.record({ event: 'check', code, ok, finding, mend });
     if (!ok) throw new QuorateError('not-ready', finding, { hint: `${mend ?? ''} Then resume the ceremony.` });

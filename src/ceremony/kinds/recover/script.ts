@@ -1,12 +1,12 @@
 import * as v from 'valibot';
-import { COMMON_SCRIPT_FIELDS } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS } from '../../engine/script-schema.ts';
 
 const path = v.pipe(v.string(), v.minLength(1), v.maxLength(1000));
 
 /** The script of a recovery: which rotation failed, and which peer starts anew. */
 export const recoverScriptSchema = v.strictObject({
   ceremony: v.literal('recover'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   /** The folder of the rotation that failed; its record names the snapshot and the snapshot's hash. */
   record: path,
   /** Where the snapshot is now, when it was moved since. */

@@ -4,7 +4,11 @@ import type { PolicyRule } from '../../../vault/setup/resource.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { withPeerSession } from '../../cluster/active-node.ts';
-import { detectKeyRotationKind, checkQuorumHasSshKeys, runRotationPreflight } from '../../rotation/preflight.ts';
+import {
+  detectKeyRotationKind,
+  checkEnoughCustodiansHaveSshKeys,
+  runRotationPreflight,
+} from '../../rotation/preflight.ts';
 import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
 import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
@@ -30,7 +34,7 @@ export async function runRestartPreflight(
   return [
     ...checkPeerNames(script, run),
     ...common.filter(({ code }) => !irrelevant.includes(code)).map(withoutRotationAdvice),
-    ...(isShamir ? checkQuorumHasSshKeys(run) : []),
+    ...(isShamir ? checkEnoughCustodiansHaveSshKeys(run) : []),
     ...(isShamir || active === undefined || !canLogIn
       ? []
       : [await withPeerSession(run, active.peer, checkSealCanEncrypt)]),

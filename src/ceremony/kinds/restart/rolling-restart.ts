@@ -8,7 +8,7 @@ import {
   STEP_DOWN_TIMEOUT_MS,
   stepDownActiveNode,
 } from '../../cluster/raft-quorum-checks.ts';
-import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../cluster/active-node.ts';
 import { acquireAndRecordLock } from '../../cluster/ceremony-lock-steps.ts';
@@ -135,7 +135,7 @@ export class RollingRestart {
 
 async function assertSealEncrypts(run: CeremonyContext): Promise<void> {
   const finding = await withActivePeerSession(run, checkSealCanEncrypt);
-  if (finding.severity === 'note' || isFindingAccepted(run, finding.code)) return;
+  if (finding.severity === 'note' || isFailedCheckOverridden(run, finding.code)) return;
   await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
   if (!isErrorFinding(finding)) return;
   throw new QuorateError('not-ready', finding.message, {

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import {
-  COMMON_SCRIPT_FIELDS,
+  COMMON_CEREMONY_SCRIPT_FIELDS,
   scriptFilePathSchema,
   singleLineTextSchema,
   peerNameSchema,
@@ -11,7 +11,7 @@ export const DEFAULT_RESTART_TIMEOUT_SECONDS = 300;
 
 export const restartScriptSchema = v.strictObject({
   'ceremony': v.literal('restart'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   /** Without one, an operator restarts each server when asked to. */
   'restart-command': v.optional(restartCommandSchema),
   /** The version that every peer must run afterwards. Without one, no peer may change its version. */

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { isFindingAccepted } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
@@ -16,7 +16,7 @@ export async function verifyUnsealShares(run: CeremonyContext, held: InMemorySha
   if (isInRoom) await held.collect(run, set, threshold);
   const options = {
     refusalIsAnswer: true,
-    tolerate: isFindingAccepted(run, 'reachable') || isFindingAccepted(run, 'unsealed'),
+    tolerate: isFailedCheckOverridden(run, 'reachable') || isFailedCheckOverridden(run, 'unsealed'),
   };
   const { opens, givers } = await runShareDrill(isInRoom ? held.replay(run) : run, 'rotate-root-key', set, options);
   if (!opens) {

@@ -1,10 +1,10 @@
 import * as v from 'valibot';
 import { walletIdentifierSchema } from '../../../config/wallets.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, scriptFilePathSchema } from '../../engine/script-schema.ts';
 
-export const restoreShareScriptSchema = v.strictObject({
+export const restoreMpcShareScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-share'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   'wallet': walletIdentifierSchema,
   'node': walletIdentifierSchema,
   /** The node's folder, where it is not the usual one. */
@@ -16,4 +16,4 @@ export const restoreShareScriptSchema = v.strictObject({
   'trial': v.optional(v.boolean(), false),
 });
 
-export type RestoreShareScript = v.InferOutput<typeof restoreShareScriptSchema>;
+export type RestoreMpcShareScript = v.InferOutput<typeof restoreMpcShareScriptSchema>;

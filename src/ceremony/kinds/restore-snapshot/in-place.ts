@@ -4,7 +4,7 @@ import { writeNewFile } from '../../../core/files/files.ts';
 import { writePath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
-import { isFindingAccepted } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer, withPeerSession } from '../../cluster/active-node.ts';
 import {
@@ -16,17 +16,17 @@ import {
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { findRecordedChecks, filterRecordLines } from '../../record/events.ts';
 import { takeCeremonySnapshot } from '../../rotation/pre-rotation-snapshot.ts';
-import { VOTERS_CHECK_CODE } from '../../rotation/raft-voters.ts';
+import { RAFT_VOTERS_CHECK_CODE } from '../../rotation/raft-voters.ts';
 import { describeUnresponsivePeer } from '../../snapshot/wait-for-restore.ts';
 import {
   chooseSnapshot,
   recordChosenSnapshot,
-  getRecordedSnapshotFacts,
+  getRecordedSnapshotDetails,
   reloadChosenSnapshot,
 } from '../../snapshot/choose-snapshot.ts';
 import { inspectSnapshot, readFileChunks } from '../../snapshot/inspect.ts';
 import { createSnapshotManifest, MANIFEST_SUFFIX, renderSnapshotManifest } from '../../snapshot/manifest.ts';
-import { TEMPORARY_SERVER_CHECK_CODE, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
+import { TEMPORARY_SERVER_CHECK_CODE, withSnapshotOnTemporaryServer } from '../../snapshot/recovery-mode.ts';
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
@@ -132,11 +132,13 @@ async function prepareUnseal(
     const say = 'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
     await performManualStep(run, say);
   }
-  if (getRecordedSnapshotFacts(run)?.[FORCED] !== true) {
+  if (getRecordedSnapshotDetails(run)?.[FORCED] !== true) {
     if (restartsStandbys && !seal.recoverySeal) await verifyUnsealShares(run, held, seal.threshold);
-  } else if (!isFindingAccepted(run, TEMPORARY_SERVER_CHECK_CODE)) {
+  } else if (!isFailedCheckOverridden(run, TEMPORARY_SERVER_CHECK_CODE)) {
     const { set } = await plan.source(run);
-    await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
+    await withSnapshotOnTemporaryServer(run, { snapshot, flavour: snapshot.flavour, set, held }, () =>
+      Promise.resolve(),
+    );
   }
 }
 
@@ -193,14 +195,16 @@ function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): P
 async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<void> {
   const source = await plan.source(run);
   const closed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((one) => !isPeerUnsealed(one));
-  if (closed.length > 0 && !isFindingAccepted(run, VOTERS_CHECK_CODE)) {
+  if (closed.length > 0 && !isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE)) {
     const names = closed.map(({ peer }) => peer.name).join(', ');
     throw new QuorateError('not-ready', `a peer is sealed or unreachable, and would miss the restore: ${names}`, {
       hint: 'Nothing was changed. Start the peer, run quorate unseal, and resume the ceremony.',
     });
   }
   await acquireAndRecordLock(run);
-  const path = writePath(getRecordedSnapshotFacts(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot');
+  const path = writePath(
+    getRecordedSnapshotDetails(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot',
+  );
   const peer = await requireActivePeer(run);
   await withPeerSession(run, peer, async (session) => {
     const lockTime = await readCeremonyLockTimestamp(session);

@@ -7,12 +7,12 @@ import { runAuthenticatedChecks, checkPeersReachable } from '../../preflight/com
 import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { checkRaftVoters } from '../../rotation/raft-voters.ts';
 import { chooseSnapshot, describeChosenSnapshot } from '../../snapshot/choose-snapshot.ts';
-import { inspectLiveSnapshot, SNAPSHOT_PATH } from '../../snapshot/download.ts';
+import { fetchCurrentSnapshotMetadata, RAFT_SNAPSHOT_API_PATH } from '../../snapshot/download.ts';
 import type { SnapshotMetadata } from '../../snapshot/inspect.ts';
 import type { SnapshotFile } from '../../snapshot/load.ts';
 import { checkOldClusterStopped } from '../../snapshot/old-cluster-stopped-check.ts';
-import { checkTemporaryServer } from '../../snapshot/recovery-mode.ts';
-import { FORCE_RESTORE_PATH } from '../../snapshot/upload.ts';
+import { checkCanStartTemporaryServer } from '../../snapshot/recovery-mode.ts';
+import { FORCE_RESTORE_API_PATH } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { selectRestorePeer } from '../restore/snapshot-restore-plan.ts';
 import type { RestoreSnapshotScript } from './script.ts';
@@ -75,21 +75,21 @@ async function checkInPlace(
     return [failedCheck('leader', 'no peer is unsealed, so nothing can be restored in place', fix)];
   }
   const findings = await runAuthenticatedChecks(run, surveys, async (session) => {
-    const reading = await checkCapability(run, session, SNAPSHOT_PATH, 'read');
+    const reading = await checkCapability(run, session, RAFT_SNAPSHOT_API_PATH, 'read');
     if (isErrorFinding(reading)) return [reading];
-    const live = await inspectLiveSnapshot(session, run.signal);
+    const live = await fetchCurrentSnapshotMetadata(session, run.signal);
     const choice = await chooseSnapshot(run, script, live);
     const { snapshot } = choice;
     const isForced = needsForcedRestore(snapshot, live);
     return [
       passedCheck('snapshot', describeChosenSnapshot(choice)),
-      await checkCapability(run, session, isForced ? FORCE_RESTORE_PATH : SNAPSHOT_PATH, 'update'),
+      await checkCapability(run, session, isForced ? FORCE_RESTORE_API_PATH : RAFT_SNAPSHOT_API_PATH, 'update'),
       ...(await checkRaftVoters(run, session)),
       ...checkServer(
         snapshot,
         surveys.find(({ peer }) => peer === session.peer),
       ),
-      ...(isForced ? [await checkTemporaryServer(run, snapshot.flavour)] : []),
+      ...(isForced ? [await checkCanStartTemporaryServer(run, snapshot.flavour)] : []),
       ...listNotices(snapshot),
       ...(needsStandbyRestart(await session.peer.sealStatus({ signal: run.signal }), run.cluster)
         ? [STALE_STANDBYS]

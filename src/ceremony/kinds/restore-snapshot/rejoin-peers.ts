@@ -6,7 +6,7 @@ import { promptUntilManualStepVerified, requestPeerRestart } from '../../cluster
 import { waitForReplication } from '../../cluster/raft-quorum-checks.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
-import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
+import { formatThresholdAndShareCount, hasSameThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares } from '../../snapshot/collect-snapshot-shares.ts';
 import {
   describePeerState,
@@ -104,7 +104,7 @@ export async function restartPeersWithStaleSealConfig(
 ): Promise<void> {
   if (quorum === undefined || opensItself) return;
   const isOutdated = ({ state, seal }: PeerStatus): boolean =>
-    state === 'sealed' && seal !== undefined && !isSameQuorum(seal, quorum);
+    state === 'sealed' && seal !== undefined && !hasSameThresholdAndShareCount(seal, quorum);
   for (const { peer } of (await survey(run, run.cluster.peers)).filter(isOutdated)) {
     const isBack = async (): Promise<boolean> =>
       (await survey(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
@@ -112,7 +112,8 @@ export async function restartPeersWithStaleSealConfig(
     await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
     if (after?.seal === undefined) throw peersNotReadyError([`${peer.name} is unreachable after its restart`]);
-    if (isOutdated(after)) throw missedRestore(`${peer.name} expects ${describeQuorum(after.seal)} shares`);
+    if (isOutdated(after))
+      throw missedRestore(`${peer.name} expects ${formatThresholdAndShareCount(after.seal)} shares`);
   }
 }
 

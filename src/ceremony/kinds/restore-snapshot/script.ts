@@ -1,10 +1,10 @@
 import * as v from 'valibot';
-import { COMMON_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../engine/script-schema.ts';
 import { SNAPSHOT_SCRIPT_FIELDS } from '../../snapshot/choose-snapshot.ts';
 
 export const restoreSnapshotScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-snapshot'),
-  ...COMMON_SCRIPT_FIELDS,
+  ...COMMON_CEREMONY_SCRIPT_FIELDS,
   ...SNAPSHOT_SCRIPT_FIELDS,
   /** Replaces the data of the cluster that serves now. Otherwise the snapshot goes into an empty peer. */
   'in-place': v.optional(v.boolean(), false),

@@ -6,7 +6,7 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
-import { saveRosterWithRecord } from '../../roster/save.ts';
+import { saveRosterInRecordFolder } from '../../roster/save.ts';
 import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';
@@ -34,7 +34,8 @@ export function postRestoreCleanupStep(
     async run(run) {
       const { roster } = await plan.source(run);
       // quorate.yaml may name the roster of later shares.
-      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false) await saveRosterWithRecord(run, roster);
+      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false)
+        await saveRosterInRecordFolder(run, roster);
       for (const text of await notes(run)) await recordAndShowNote(run, text);
       const leader = await requireActivePeer(run);
       const session = await attempt(run, () => run.login(leader));

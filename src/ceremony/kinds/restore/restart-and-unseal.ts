@@ -5,9 +5,13 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { requireActivePeer, waitForActivePeer } from '../../cluster/active-node.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { restartAndAwaitAutoUnseal } from '../../rotation/wait-for-auto-unseal.ts';
-import { describeQuorum, isSameQuorum, type ShareQuorum } from '../../snapshot/inspect.ts';
+import {
+  formatThresholdAndShareCount,
+  hasSameThresholdAndShareCount,
+  type ThresholdAndShareCount,
+} from '../../snapshot/inspect.ts';
 import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/collect-snapshot-shares.ts';
-import { choosePreRestoreShareCount } from '../../snapshot/init-before-restore.ts';
+import { chooseTemporaryInitShareCount } from '../../snapshot/init-before-restore.ts';
 import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
@@ -49,7 +53,7 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
         finding:
           quorum === undefined
             ? `${peer.name} was restarted, and auto-unsealed`
-            : `${peer.name} is sealed, and expects ${describeQuorum(quorum)} shares, which matches the snapshot`,
+            : `${peer.name} is sealed, and expects ${formatThresholdAndShareCount(quorum)} shares, which matches the snapshot`,
       });
     },
   };
@@ -71,7 +75,11 @@ async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Prom
  * Has the peer restarted where it was not yet. @returns false when it then has the throwaway seal.
  * @throws QuorateError `not-ready` when it has neither.
  */
-async function hasOldSeal(run: CeremonyContext, plan: SnapshotRestorePlan, quorum: ShareQuorum): Promise<boolean> {
+async function hasOldSeal(
+  run: CeremonyContext,
+  plan: SnapshotRestorePlan,
+  quorum: ThresholdAndShareCount,
+): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   let why = await whyNotOldSeal(run, peer, quorum);
   for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
@@ -81,7 +89,7 @@ async function hasOldSeal(run: CeremonyContext, plan: SnapshotRestorePlan, quoru
     const isBack = async (): Promise<boolean> => (await whyNotOldSeal(run, peer, quorum)) === undefined;
     await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const seal = await waitForSealStatus(run, peer);
-    const size = choosePreRestoreShareCount(quorum);
+    const size = chooseTemporaryInitShareCount(quorum);
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
     why = await whyNotOldSeal(run, peer, quorum);
   }
@@ -100,13 +108,17 @@ function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<Sea
   });
 }
 
-async function whyNotOldSeal(run: CeremonyContext, peer: Peer, quorum: ShareQuorum): Promise<string | undefined> {
+async function whyNotOldSeal(
+  run: CeremonyContext,
+  peer: Peer,
+  quorum: ThresholdAndShareCount,
+): Promise<string | undefined> {
   const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
   if (seal === undefined) return `${peer.name} is unreachable`;
   if (!seal.initialised) return `${peer.name} is not initialised: it was started with a different data folder`;
   if (!seal.sealed) return `${peer.name} is not sealed: it was not restarted`;
-  if (isSameQuorum(seal, quorum)) return undefined;
-  return `${peer.name} expects ${describeQuorum(seal)} shares, not ${describeQuorum(quorum)}`;
+  if (hasSameThresholdAndShareCount(seal, quorum)) return undefined;
+  return `${peer.name} expects ${formatThresholdAndShareCount(seal)} shares, not ${formatThresholdAndShareCount(quorum)}`;
 }
 
 /** The old shares, each compared with the roster before it is sent. */

@@ -7,11 +7,11 @@ import { requireActivePeer } from '../../cluster/active-node.ts';
 import { filterRecordLines } from '../../record/events.ts';
 import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
-  type PreRestoreInitialisation,
-  type PreRestoreInitKeys,
-  choosePreRestoreShareCount,
+  type TemporaryInitForRestore,
+  type TemporaryInitKeys,
+  chooseTemporaryInitShareCount,
 } from '../../snapshot/init-before-restore.ts';
-import { FORCE_RESTORE_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
+import { FORCE_RESTORE_API_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import {
   selectRestorePeer,
@@ -99,7 +99,7 @@ async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Pro
 /** A cluster that lives for some seconds, so that it can be told to become the old one. */
 export function initialiseEmptyPeerStep(
   plan: SnapshotRestorePlan,
-  throwaway: PreRestoreInitialisation,
+  throwaway: TemporaryInitForRestore,
   check?: (run: CeremonyContext) => Promise<void>,
 ): CeremonyStep {
   return {
@@ -111,7 +111,7 @@ export function initialiseEmptyPeerStep(
       const peer = selectRestorePeer(run, plan);
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
-      const size = choosePreRestoreShareCount(quorum);
+      const size = chooseTemporaryInitShareCount(quorum);
       await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
@@ -143,7 +143,7 @@ async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
 const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
 /** The snapshot replaces everything that the peer holds, its seal too. */
-export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: PreRestoreInitialisation): CeremonyStep {
+export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: TemporaryInitForRestore): CeremonyStep {
   return {
     id: 'restore',
     title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
@@ -181,16 +181,16 @@ async function send(
   run: CeremonyContext,
   peer: Peer,
   source: SnapshotToRestore,
-  { session }: PreRestoreInitKeys,
+  { session }: TemporaryInitKeys,
 ): Promise<void> {
   const start = Date.now();
   await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
-    uploadSnapshot(run, session, FORCE_RESTORE_PATH, source).catch(async (error: unknown) => {
+    uploadSnapshot(run, session, FORCE_RESTORE_API_PATH, source).catch(async (error: unknown) => {
       throw await uploadFailedError(run, peer, error, Date.now() - start);
     }),
   );
   const { digest, size } = source;
-  const request = `POST ${FORCE_RESTORE_PATH}`;
+  const request = `POST ${FORCE_RESTORE_API_PATH}`;
   await run.record({ event: 'request', peer: peer.name, request, expected: { digest }, actual: { digest, size } });
 }
 

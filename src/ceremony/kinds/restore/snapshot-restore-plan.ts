@@ -5,7 +5,7 @@ import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../../quorum/share-set.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';
-import type { ShareQuorum } from '../../snapshot/inspect.ts';
+import type { ThresholdAndShareCount } from '../../snapshot/inspect.ts';
 
 /** The snapshot that a restore brings back. */
 export interface SnapshotToRestore {
@@ -20,7 +20,7 @@ export interface SnapshotToRestore {
   /** It has an auto-unseal seal. */
   readonly opensItself: boolean;
   /** Of its shares. Undefined only with auto-unseal. */
-  readonly quorum: ShareQuorum | undefined;
+  readonly quorum: ThresholdAndShareCount | undefined;
   /** Of its shares, where one is known. It becomes the cluster's roster. */
   readonly roster: Roster | undefined;
   readonly set: ShareSet;

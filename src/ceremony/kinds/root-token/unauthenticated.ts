@@ -2,7 +2,7 @@ import { rethrowUnexpected, isQuorateError, QuorateError } from '../../../core/e
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import type { SharePromptOptions } from '../../shares/share-prompt.ts';
-import { isFindingAccepted } from '../../preflight/findings.ts';
+import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import {
@@ -24,9 +24,9 @@ import {
 } from '../../root-generation/revoke.ts';
 import { generateRootToken } from '../../root-generation/generate.ts';
 import {
-  getBaselineRootAccessors,
+  getPreexistingRootTokenAccessors,
   isFinalGenerateRootShareEvent,
-  recordRootTokenBaseline,
+  recordPreexistingRootTokens,
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
   listRootTokens,
@@ -56,7 +56,7 @@ export async function recordServerTime(run: CeremonyContext): Promise<void> {
 }
 
 /** Whether the latest root token counted all others after the plan, and was then revoked. */
-export function isUnauthenticatedCeremonyComplete({ events }: Pick<CeremonyContext, 'events'>): boolean {
+export function isUnauthenticatedRootGenerationDone({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const counted = events.findLastIndex((one) => one.event === 'check' && one.code === ROOT_TOKENS_CHECK_CODE);
   const revoked = events.findLastIndex(({ event }) => event === 'token.revoked');
   return events.findLastIndex(isFinalGenerateRootShareEvent) < counted && counted < revoked;
@@ -110,14 +110,14 @@ async function useToken(
 async function countAndSweep(run: CeremonyContext, session: PeerSession, own: string): Promise<ReadonlySet<string>> {
   const others = (await listRootTokens(session, run.signal)).filter(({ accessor }) => accessor !== own);
   const since = Number(findRecordedChecks(run.events, SERVER_TIME)[0]?.facts?.['seconds']) * 1000;
-  const counted = getBaselineRootAccessors(run);
+  const counted = getPreexistingRootTokenAccessors(run);
   // One of the last shares generated the token in use.
   const lost =
     countUnexplainedShares(run.events) > 1
       ? others.filter((one) => one.generated && one.made.getTime() >= since && counted?.has(one.accessor) !== true)
       : [];
   const earlier = others.filter((one) => !lost.includes(one));
-  if (counted === undefined) await recordRootTokenBaseline(run, earlier);
+  if (counted === undefined) await recordPreexistingRootTokens(run, earlier);
   // Of several, `revokeUnexpectedRootTokens` asks about each.
   const [only, ...more] = lost;
   if (only !== undefined && more.length === 0) await revokeLostRootToken(run, session, only.accessor);
@@ -173,7 +173,7 @@ async function releaseLock(run: CeremonyContext, session: PeerSession): Promise<
 /** `--accept plan` covers only a mismatch that the preflight saw, so the administrator is asked here. */
 async function assertPlanFits(run: CeremonyContext, session: PeerSession, plan: RootTokenPlan): Promise<void> {
   const mismatch = await comparePlanWithServer(run, session, plan);
-  if (mismatch === undefined || isFindingAccepted(run, 'plan')) return;
+  if (mismatch === undefined || isFailedCheckOverridden(run, 'plan')) return;
   if (!(await run.people.acceptException("The server's state does not match the plan.", 'go on'))) {
     throw planMismatchError(mismatch);
   }

@@ -3,7 +3,7 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { withPeerSession } from '../../cluster/active-node.ts';
-import { trySealEncryption } from '../../rotation/seal-encryption-check.ts';
+import { testAutoUnsealEncryption } from '../../rotation/seal-encryption-check.ts';
 import type { PeerStatus } from '../../cluster/peer-status.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
@@ -37,8 +37,8 @@ export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: reado
 }
 
 /** A key service that does not answer makes the request time out. */
-function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof trySealEncryption> {
-  return withPeerSession(run, peer, trySealEncryption).catch((error: unknown) => {
+function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof testAutoUnsealEncryption> {
+  return withPeerSession(run, peer, testAutoUnsealEncryption).catch((error: unknown) => {
     rethrowUnexpected(error);
     throw untested(error.message);
   });

@@ -72,7 +72,7 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
     if (
       isVault &&
       left.every(({ state }) => state === 'standby') &&
-      (isLate || left.length <= countStandbysToStop(after))
+      (isLate || left.length <= countStandbysThatCannotBeSealed(after))
     ) {
       await stopByHand(run, left).catch((error: unknown) => {
         throw isQuorateError(error, 'terminal-needed') ? stillUnsealedError(reasons) : error;
@@ -97,7 +97,7 @@ async function surveySeals(run: CeremonyContext): Promise<readonly PeerStatus[]>
 }
 
 /** How many peers no call can seal: on Vault with Raft, the standbys that are left when the majority is sealed. */
-export function countStandbysToStop(surveys: readonly PeerStatus[]): number {
+export function countStandbysThatCannotBeSealed(surveys: readonly PeerStatus[]): number {
   const isVaultOnRaft = surveys.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
   return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
 }

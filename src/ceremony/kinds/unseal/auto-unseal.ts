@@ -2,12 +2,12 @@ import { QuorateError } from '../../../core/errors.ts';
 import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
 import { SEALED_AUTO_UNSEAL_HINT } from '../../cluster/diagnose-cluster.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { type UnsealFailure, joinPeerNames, type SealedPeer } from '../../unseal/peer-unseal-state.ts';
+import { type UnsealFailure, formatPeerNameList, type SealedPeer } from '../../unseal/peer-unseal-state.ts';
 
 /** Tells the custodians that their shares may not be needed, or may not be enough. */
-export function announceAutoUnseal(run: CeremonyContext, peers: readonly SealedPeer[]): void {
+export function printAutoUnsealNotice(run: CeremonyContext, peers: readonly SealedPeer[]): void {
   run.people.say(
-    `Auto-unseal is configured on ${joinPeerNames(peers)}. Recovery key shares unseal such a server only while its HSM or key ` +
+    `Auto-unseal is configured on ${formatPeerNameList(peers)}. Recovery key shares unseal such a server only while its HSM or key ` +
       'service works.',
   );
 }
@@ -16,7 +16,7 @@ export function announceAutoUnseal(run: CeremonyContext, peers: readonly SealedP
 export function autoUnsealFailedError(peers: readonly SealedPeer[], left: readonly UnsealFailure[] = []): QuorateError {
   const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
   const failures = left.filter(({ cause }) => cause === 'seal-failure');
-  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${joinPeerNames(peers)}`, {
+  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${formatPeerNameList(peers)}`, {
     faults: failures.map(({ why }) => ({ message: why })),
     hint:
       failures.length === 0 ? SEALED_AUTO_UNSEAL_HINT : `${AUTO_UNSEAL_FAILURE_HINT} Then run quorate unseal again.`,

@@ -3,8 +3,8 @@ import { rethrowUnlessQuorateError } from '../../../core/errors.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import type { RecordEvent, RecordLine } from '../events.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
-import { isLegacyEndpoint, type ProductSpecificEndpointName } from '../../../vault/cluster/server-product.ts';
-import { fetchAuditHashes, type AuditHashes, HASH_TIMEOUT_MS } from '../../../vault/audit/hmacs.ts';
+import { isLegacyKeyShareEndpoint, type ProductSpecificEndpointName } from '../../../vault/cluster/server-product.ts';
+import { fetchAuditHashes, type AuditHashes, AUDIT_HASH_TIMEOUT_MS } from '../../../vault/audit/hmacs.ts';
 
 /** What the log of an audit device has an HMAC of, where the record has the text itself. */
 type AuditHashInput = { readonly nonce: string } | { readonly accessor: string };
@@ -13,7 +13,7 @@ type AuditHashInput = { readonly nonce: string } | { readonly accessor: string }
  * The operation, or the root token, that an event shows to be this ceremony's own: it stands in audit logs as an HMAC.
  * Whoever unseals a server leaves nothing in its log.
  */
-export function findValuesForAuditHmac(event: RecordEvent): AuditHashInput | undefined {
+export function extractAuditHmacInput(event: RecordEvent): AuditHashInput | undefined {
   switch (event.event) {
     case 'request': {
       const { started, nonce } = event.actual;
@@ -74,7 +74,7 @@ export async function recordResponseAuditHmacs(
   }: { readonly purpose: ProductSpecificEndpointName; readonly nonce: string; readonly replyText: string },
 ): Promise<void> {
   const { peer } = session;
-  if (!isLegacyEndpoint(await peer.endpoint(purpose))) return;
+  if (!isLegacyKeyShareEndpoint(await peer.endpoint(purpose))) return;
   const found = await fetchWithTimeout(
     () => session.at(peer),
     async (copy) =>
@@ -100,6 +100,6 @@ async function fetchWithTimeout<T>(
       session?.close();
     }
   };
-  const late = sleep<AuditHashes>(HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
+  const late = sleep<AuditHashes>(AUDIT_HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
   return Promise.race([answer(), late]);
 }

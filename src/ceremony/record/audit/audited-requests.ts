@@ -108,7 +108,7 @@ export function classifyKeyOperationPath(path: string): string | undefined {
 }
 
 /** Calls from the entries of all logs: a call has two in each, and those of two devices have HMACs with different salts. */
-export class AuditedRequestSet {
+export class DeduplicatedAuditLogRequests {
   readonly #byId = new Map<string, AuditedRequest>();
   /** The first log that has each call. */
   readonly #logs = new Map<string, string>();

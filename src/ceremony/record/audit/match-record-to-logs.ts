@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type AuditedRequest, type AuditedKeyOperation, groupRequestsByKeyOperation } from './audited-requests.ts';
 import {
   matchesAuditedRequest,
-  isAfterCeremony,
+  isRequestAfterCeremonyEnd,
   isWithinTimeWindow,
   type RecordedRequest,
   type RecordedCeremony,
@@ -39,7 +39,7 @@ export interface AuditLogCoverage {
 }
 
 /** A quorum operation in the logs that is not of the ceremony. */
-export interface UnrelatedKeyOperation {
+export interface KeyOperationOutsideCeremony {
   readonly kind: string;
   readonly from: string;
   readonly to: string;
@@ -57,7 +57,7 @@ export interface UnrelatedKeyOperation {
 export interface AuditCorrelation {
   readonly logs: readonly AuditLogCoverage[];
   readonly calls: readonly MatchedRequest[];
-  readonly others: readonly UnrelatedKeyOperation[];
+  readonly others: readonly KeyOperationOutsideCeremony[];
 }
 
 const time = (at: number): string => new Date(at).toISOString();
@@ -165,7 +165,7 @@ function explains(
   { calls }: AuditedKeyOperation,
 ): boolean {
   const { texts, unanswered } = ceremony;
-  if (calls.some((call) => call.opaque && isAfterCeremony(ceremony, call))) return false;
+  if (calls.some((call) => call.opaque && isRequestAfterCeremonyEnd(ceremony, call))) return false;
   const own = new Set([...texts.values()].flat());
   const taken = new Set([...found.values()].map(({ call }) => call));
   if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
@@ -177,7 +177,7 @@ function explains(
 
 const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
 
-function describe({ kind, calls }: AuditedKeyOperation): Omit<UnrelatedKeyOperation, 'meanwhile' | 'ceremony'> {
+function describe({ kind, calls }: AuditedKeyOperation): Omit<KeyOperationOutsideCeremony, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
   const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));

@@ -8,7 +8,7 @@ import { readRecord } from '../read.ts';
 import { type AuditedRequest, parseAuditedRequest } from './audited-requests.ts';
 import {
   matchesAuditedRequest,
-  isAfterCeremony,
+  isRequestAfterCeremonyEnd,
   isWithinTimeWindow,
   type RecordedRequest,
   type RecordedCeremony,
@@ -91,7 +91,7 @@ export class RecordedCeremonies {
     const named = [...call.nonces, ...call.accessors]
       .map((text) => this.#owners.get(text))
       .find((one) => one !== undefined);
-    if (named !== undefined) return call.opaque && isAfterCeremony(named, call) ? undefined : named.id;
+    if (named !== undefined) return call.opaque && isRequestAfterCeremonyEnd(named, call) ? undefined : named.id;
     if (call.nonces.length > 0) return undefined;
     return this.all().find((one) => one.calls.some((recorded) => matchesRecordedCall(recorded, call, one.to)))?.id;
   }

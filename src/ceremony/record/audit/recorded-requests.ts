@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { RecordLine } from '../events.ts';
-import { findValuesForAuditHmac } from './audit-hmacs.ts';
+import { extractAuditHmacInput } from './audit-hmacs.ts';
 import type { AuditedRequest } from './audited-requests.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
 
@@ -88,8 +88,8 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
       if (line.event !== 'operation.starting') return [];
       const next = lines
         .slice(index + 1)
-        .find((one) => one.event.startsWith('operation.') || findValuesForAuditHmac(one) !== undefined);
-      const answered = next !== undefined && findValuesForAuditHmac(next) !== undefined;
+        .find((one) => one.event.startsWith('operation.') || extractAuditHmacInput(one) !== undefined);
+      const answered = next !== undefined && extractAuditHmacInput(next) !== undefined;
       return answered ? [] : [{ after: times[index] ?? 0, at: times[index + 1] ?? times[index] ?? 0 }];
     }),
     texts,
@@ -182,7 +182,7 @@ export function matchesAuditedRequest(recorded: RecordedRequest, logged: Audited
  * Whether a call came after the end of a ceremony. A share that is assigned to an operation by its position in the logs
  * is then part of a later operation, whose start is in a log that is missing.
  */
-export function isAfterCeremony({ closed, to }: RecordedCeremony, { at }: AuditedRequest): boolean {
+export function isRequestAfterCeremonyEnd({ closed, to }: RecordedCeremony, { at }: AuditedRequest): boolean {
   return closed && at > to + CLOCK_TOLERANCE_MS;
 }
 

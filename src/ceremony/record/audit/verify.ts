@@ -5,12 +5,12 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { AuditEntryWithTimestamp } from '../../../vault/audit/parser.ts';
 import { type AuditLogInput, readAuditLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import { type AuditedRequest, AuditedRequestSet, classifyKeyOperationPath } from './audited-requests.ts';
+import { type AuditedRequest, DeduplicatedAuditLogRequests, classifyKeyOperationPath } from './audited-requests.ts';
 import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './recorded-requests.ts';
 import {
   type AuditCorrelation,
   type AuditLogCoverage,
-  type UnrelatedKeyOperation,
+  type KeyOperationOutsideCeremony,
   correlateWithAuditLogs,
 } from './match-record-to-logs.ts';
 import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hmacs.ts';
@@ -39,7 +39,7 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
   const [known, asked] = await askForMissing(summariseRecordForAudit(options.lines), options.ask);
   const isNamed = createRequestFilter(known);
   // Quorum operations count at any time. Other calls that the record names may be made all day.
-  const logged = new AuditedRequestSet(
+  const logged = new DeduplicatedAuditLogRequests(
     (call) =>
       classifyKeyOperationPath(call.path) !== undefined ||
       (isWithinTimeWindow(call, known.from, known.to) && isNamed(call)),
@@ -202,14 +202,14 @@ function callFindings(
 }
 
 /** The records of other ceremonies are not verified here. */
-function ownedFindings(others: readonly UnrelatedKeyOperation[]): AuditFinding[] {
+function ownedFindings(others: readonly KeyOperationOutsideCeremony[]): AuditFinding[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
   return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
-function otherFinding(one: UnrelatedKeyOperation, alone: boolean): AuditFinding {
+function otherFinding(one: KeyOperationOutsideCeremony, alone: boolean): AuditFinding {
   const who = one.who === undefined ? '' : ` by ${printable(one.who)}`;
   const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
   const result = one.completed === true ? 'completed' : 'not completed';

@@ -3,16 +3,16 @@ import { type ShareRosterMatch, validateShareAgainstRoster } from '../../roster/
 import { parseRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { fingerprintShare, type Share } from '../../shares/share.ts';
-import { hashCeremonyInvitation, hashInvitationScript } from '../invitation.ts';
+import { hashCeremonyInvitation, hashCeremonyScriptInInvitation } from '../invitation.ts';
 import type { CustodianReceiptBody } from '../custodian-receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
 import type { ShareSubmissionResponses } from './submit-share.ts';
-import type { InvitationWithLocalCluster } from './verify-cluster.ts';
+import type { InvitationWithCustodianClusterConfig } from './verify-cluster.ts';
 import { sha256 } from '../../record/line-format.ts';
 
 /** The message that was issued to this custodian. @throws QuorateError `share-owner` when none was. */
 export function findOwnEncryptedShare(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
 ): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
   const { task } = joining.invitation;
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
@@ -28,7 +28,7 @@ export function findOwnEncryptedShare(
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
 export function validateInvitationRoster(
-  { invitation, custodian }: InvitationWithLocalCluster,
+  { invitation, custodian }: InvitationWithCustodianClusterConfig,
   own: Roster | undefined,
 ): Roster {
   const { roster } = invitation;
@@ -62,7 +62,7 @@ function sameShares(one: Roster, other: Roster): boolean {
 
 /** Whose share it is, by the roster. @throws QuorateError as `validateShareAgainstRoster`: then nothing was sent. */
 export function validateOwnShare(
-  { custodian }: InvitationWithLocalCluster,
+  { custodian }: InvitationWithCustodianClusterConfig,
   share: Share,
   roster: Roster,
   others: readonly Roster[],
@@ -75,7 +75,7 @@ export function validateOwnShare(
 
 /** What the custodian signs, of a share that was given or shown. */
 export function buildShareSubmissionReceipt(
-  joining: Pick<InvitationWithLocalCluster, 'invitation' | 'custodian'>,
+  joining: Pick<InvitationWithCustodianClusterConfig, 'invitation' | 'custodian'>,
   x: string,
   fingerprint: string,
   answers: ShareSubmissionResponses,
@@ -85,7 +85,7 @@ export function buildShareSubmissionReceipt(
   return {
     receipt: 1,
     ceremony,
-    script: hashInvitationScript(invitation),
+    script: hashCeremonyScriptInInvitation(invitation),
     invitation: hashCeremonyInvitation(invitation),
     step: step.id,
     give: task.give,
@@ -101,7 +101,7 @@ export function buildShareSubmissionReceipt(
 
 /** What the custodian signs, of an issued share that they have decrypted. */
 export function buildShareDecryptionReceipt(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
   share: Share,
   message: Uint8Array,
   answers: ShareSubmissionResponses,

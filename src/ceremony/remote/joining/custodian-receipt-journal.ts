@@ -1,7 +1,7 @@
 import { unlink } from 'node:fs/promises';
 import { QuorateError } from '../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
-import { toSignatureFileStem } from '../../record/participants.ts';
+import { toSignatureFileBaseName } from '../../record/participants.ts';
 import type { CeremonyInvitation } from '../invitation.ts';
 import {
   parseCustodianReceipt,
@@ -49,7 +49,7 @@ export function buildCustodianReceiptFileName(
   { ceremony, task, round }: CeremonyInvitation,
   custodian: string,
 ): string {
-  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignatureFileStem(custodian)}.receipt`;
+  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignatureFileBaseName(custodian)}.receipt`;
 }
 
 export function createCustodianReceiptJournal(

@@ -1,7 +1,7 @@
 import { isQuorateError } from '../../../core/errors.ts';
-import { type CeremonyInvitation, parseCeremonyInvitation, hashInvitationSessionFields } from '../invitation.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation, hashFieldsSharedAcrossInvitations } from '../invitation.ts';
 import type { CeremonySessionSignature } from '../session-signing-key.ts';
-import { isFinalStatusMessage, parseStatusMessage, type CeremonyStatusMessage } from '../status-message.ts';
+import { isCeremonyEndMessage, parseCeremonyStatusMessage, type CeremonyStatusMessage } from '../status-message.ts';
 
 export type SignedCeremonyInvitation = CeremonyInvitation & { readonly session: CeremonySessionSignature };
 
@@ -18,7 +18,7 @@ export class CeremonyInvitationInbox {
 
   /** @returns whether the line is a signed invitation or status message. */
   add(line: string): boolean {
-    const status = parseStatusMessage(line);
+    const status = parseCeremonyStatusMessage(line);
     if (status !== undefined) {
       const known = this.#statuses.get(status.session.key)?.session.sequence ?? 0;
       if (status.session.sequence > known) this.#statuses.set(status.session.key, status);
@@ -35,14 +35,14 @@ export class CeremonyInvitationInbox {
   }
 
   addInvitation(invitation: SignedCeremonyInvitation): void {
-    const digest = hashInvitationSessionFields(invitation);
+    const digest = hashFieldsSharedAcrossInvitations(invitation);
     const known = this.#invitations.get(digest)?.session.sequence ?? 0;
     if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
   }
 
   /** Returns the latest invitation of the same session. */
   latest(invitation: SignedCeremonyInvitation): SignedCeremonyInvitation {
-    return this.#invitations.get(hashInvitationSessionFields(invitation)) ?? invitation;
+    return this.#invitations.get(hashFieldsSharedAcrossInvitations(invitation)) ?? invitation;
   }
 
   status({ session }: SignedCeremonyInvitation): CeremonyStatusMessage | undefined {
@@ -79,7 +79,7 @@ export class CeremonyInvitationInbox {
   running(): SignedCeremonyInvitation | undefined {
     const newest = this.#newest(() => true);
     const status = newest && this.status(newest);
-    return status !== undefined && isFinalStatusMessage(status) ? undefined : newest;
+    return status !== undefined && isCeremonyEndMessage(status) ? undefined : newest;
   }
 
   #newest(matches: (invitation: SignedCeremonyInvitation) => boolean): SignedCeremonyInvitation | undefined {

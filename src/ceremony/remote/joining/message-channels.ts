@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import type { CeremonyKvMailbox } from '../kv-mailbox.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile, writeExchangeFolderFile } from '../exchange-folder.ts';
-import { parseStatusMessage } from '../status-message.ts';
+import { parseCeremonyStatusMessage } from '../status-message.ts';
 import { CeremonyInvitationInbox, type SignedCeremonyInvitation } from './invitation-inbox.ts';
 
 /** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */
@@ -30,7 +30,7 @@ export class CustodianMessageChannels {
     for (const path of await listExchangeFolderFiles(this.#folder, '.invitation', '.status')) {
       const text = this.#readInvitations.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined || !this.inbox.add(text)) continue;
-      const status = parseStatusMessage(text);
+      const status = parseCeremonyStatusMessage(text);
       if (status === undefined) this.#readInvitations.add(path);
       else this.#folderSessions.add(status.session.key);
     }

@@ -25,7 +25,7 @@ export function isCustodianInvited({ task, roster }: CeremonyInvitation, custodi
 }
 
 /** Returns the purpose for which a share leaves the machine, or undefined if it stays there. */
-export function describeShareUse({ task, step, namespace }: CeremonyInvitation): string | undefined {
+export function describeWhyShareIsRequested({ task, step, namespace }: CeremonyInvitation): string | undefined {
   switch (task.give) {
     case 'unseal':
       return `to unseal ${namespace === undefined ? formatNameList(task.peers) : `the namespace ${namespace}`}`;
@@ -47,7 +47,7 @@ export function describeShareUse({ task, step, namespace }: CeremonyInvitation):
  * A rotation closes with two tests in a row: the new shares work, and the old ones do not. One question names both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
-export function findOldShareForRejectionTest(
+export function findOldShareFingerprintToTest(
   invitation: CeremonyInvitation,
   { kind, script }: LoadedCeremonyScript,
   ownRoster: Roster | undefined,

@@ -10,10 +10,10 @@ import type {
 import { ServerKeyOperation } from '../../quorum/server-key-operation.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
-import { createNamespacePeer } from '../../unseal/select-peers.ts';
-import type { CustodianReceiptBody, CustodianReceiptPeerResponse } from '../custodian-receipt.ts';
+import { createActiveNodeClientForNamespace } from '../../unseal/select-peers.ts';
+import type { CustodianReceiptBody, PeerResponseToSubmittedShare } from '../custodian-receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
 
 /** Of a peer that wants no share. */
 const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
@@ -33,7 +33,7 @@ interface OperationGone {
  *   no answer came, and `resumeShareSubmission` can find out what became of the share.
  */
 export async function submitCustodianShare(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const outcome = await submitShareOnce(joining, share);
@@ -42,7 +42,7 @@ export async function submitCustodianShare(
 }
 
 async function submitShareOnce(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
   share: Share,
 ): Promise<ShareSubmissionResponses | OperationGone> {
   const { task } = joining.invitation;
@@ -65,7 +65,7 @@ function toReceiptResponse(
   { peer, request }: QuorumOperation,
   answer: ShareSubmissionResponse,
   nonce: string,
-): CustodianReceiptPeerResponse {
+): PeerResponseToSubmittedShare {
   const place = { peer, request, ...(nonce === '' ? {} : { nonce }) };
   switch (answer.kind) {
     case 'counted':
@@ -106,7 +106,7 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
  * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while no peer leads.
  */
 export async function resumeShareSubmission(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const { task } = joining.invitation;
@@ -135,14 +135,14 @@ export async function resumeShareSubmission(
 }
 
 async function submitToSealedPeers(
-  { cluster, signal }: InvitationWithLocalCluster,
+  { cluster, signal }: InvitationWithCustodianClusterConfig,
   task: Extract<CustodianTask, { give: 'unseal' }>,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const peers =
     cluster.namespace === undefined
       ? cluster.peers.filter(({ name }) => task.peers.includes(name))
-      : [createNamespacePeer({ cluster, signal }, cluster.namespace)];
+      : [createActiveNodeClientForNamespace({ cluster, signal }, cluster.namespace)];
   const sealFailures: QuorateError[] = [];
   const said = await Promise.all(peers.map((peer) => unsealOne(peer, share, sealFailures)));
   const silent = said.filter(
@@ -159,7 +159,7 @@ async function unsealOne(
   peer: Peer,
   share: Share,
   sealFailures: QuorateError[],
-): Promise<CustodianReceiptPeerResponse> {
+): Promise<PeerResponseToSubmittedShare> {
   const refused = { peer: peer.name, request: `POST ${peer.unsealPath}`, answer: 'refused' } as const;
   let seal: SealStatus;
   try {
@@ -186,7 +186,7 @@ function createUnconfirmedError(peer: string, why: string): QuorateError {
   });
 }
 
-function createUnclearResponse(peer: string, request: string, why: string): CustodianReceiptPeerResponse {
+function createUnclearResponse(peer: string, request: string, why: string): PeerResponseToSubmittedShare {
   return { peer, request, answer: 'unclear', why: truncateReason(why) };
 }
 

@@ -8,7 +8,7 @@ import type { CeremonyInvitation } from '../invitation.ts';
  * A custodian's own view: an invitation that they were handed, and the cluster as their own quorate.yaml describes it. Shares
  * go there and nowhere else.
  */
-export interface InvitationWithLocalCluster extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
+export interface InvitationWithCustodianClusterConfig extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
   readonly invitation: CeremonyInvitation;
   /** The invitation's script, checked as any script is. */
   readonly loaded: LoadedCeremonyScript;
@@ -45,7 +45,7 @@ export async function verifyClusterMatchesInvitation({
   cluster,
   signal,
   loaded,
-}: InvitationWithLocalCluster): Promise<readonly PeerStatus[]> {
+}: InvitationWithCustodianClusterConfig): Promise<readonly PeerStatus[]> {
   const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (meant !== cluster.name) {
     throw new QuorateError('cluster-mismatch', `the ceremony script is for ${meant}, not for ${cluster.name}`);

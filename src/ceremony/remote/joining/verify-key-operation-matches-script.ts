@@ -2,13 +2,13 @@ import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { withActivePeerSession } from '../../cluster/active-node.ts';
-import { listScriptCustodians } from '../../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../../engine/load-script.ts';
 import { readRootGenerationStatus } from '../../root-generation/attempt.ts';
 import { RotationOperation } from '../../rotation/rotation-api.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { describePeerState, type PeerStatus } from '../../cluster/peer-status.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
 
 /**
  * What the servers say of the operation that a custodian is invited to, compared with the script that they read.
@@ -16,7 +16,7 @@ import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-
  * @throws QuorateError `not-ready` when there is no such operation; `invitation-invalid` when it is not the script's.
  */
 export async function verifyKeyOperationMatchesScript(
-  joining: InvitationWithLocalCluster,
+  joining: InvitationWithCustodianClusterConfig,
   surveys: readonly PeerStatus[],
 ): Promise<readonly string[]> {
   const { task } = joining.invitation;
@@ -41,7 +41,7 @@ export async function verifyKeyOperationMatchesScript(
 }
 
 async function checkRotation(
-  { loaded }: InvitationWithLocalCluster,
+  { loaded }: InvitationWithCustodianClusterConfig,
   task: Extract<CustodianTask, { give: 'rotation' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {
@@ -69,7 +69,7 @@ async function checkRotation(
     throw createScriptMismatchError(`the rotation would issue ${size} shares`);
   }
   const keys = Array.isArray(raw['pgp_fingerprints']) ? raw['pgp_fingerprints'].map((one) => String(one)) : [];
-  const expected = listScriptCustodians(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
+  const expected = listCeremonyScriptCustodians(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
     throw createScriptMismatchError('the rotation would encrypt the new shares to different keys');
   }
@@ -77,7 +77,7 @@ async function checkRotation(
 }
 
 async function checkVerification(
-  { loaded }: InvitationWithLocalCluster,
+  { loaded }: InvitationWithCustodianClusterConfig,
   task: Extract<CustodianTask, { give: 'verification' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {

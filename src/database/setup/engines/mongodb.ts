@@ -3,12 +3,12 @@ import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/data
 import { readMongodbPrivileges, listMongodbSuperusers } from '../../mongodb-accounts.ts';
 import {
   formatHostAndPort,
-  buildLongUsernameTemplate,
+  buildLongDatabaseUsernameTemplate,
   ONLY_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
-  unsuitableAccountError,
+  unsuitableDatabaseAccountError,
 } from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
@@ -16,7 +16,7 @@ export const mongodbSetupEngine: DatabaseSetupEngine = {
   protocol: 'mongodb',
   statementsOf,
   connectionData,
-  usernameTemplate: buildLongUsernameTemplate,
+  usernameTemplate: buildLongDatabaseUsernameTemplate,
   accountSql,
   checkAccount,
 };
@@ -79,12 +79,14 @@ function accountSql({ connection }: DatabaseSetup): string {
 async function checkAccount(session: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin, database } = connection;
   const { may } = await readMongodbPrivileges(session);
-  if (!may('createUser', 'admin')) throw unsuitableAccountError(admin, 'may not create users (createUser on admin)');
-  if (!may('dropUser', 'admin')) throw unsuitableAccountError(admin, 'may not remove users (dropUser on admin)');
+  if (!may('createUser', 'admin'))
+    throw unsuitableDatabaseAccountError(admin, 'may not create users (createUser on admin)');
+  if (!may('dropUser', 'admin'))
+    throw unsuitableDatabaseAccountError(admin, 'may not remove users (dropUser on admin)');
   if (!may('grantRole', database))
-    throw unsuitableAccountError(admin, `may not grant roles on ${database} (grantRole)`);
+    throw unsuitableDatabaseAccountError(admin, `may not grant roles on ${database} (grantRole)`);
   if (!may('grantRole', 'admin')) return [];
   if (may('viewUser', 'admin') && (await listMongodbSuperusers(session)).every((name) => name === admin))
-    throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
   return [superuserWarning(admin)];
 }

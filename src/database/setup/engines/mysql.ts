@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/database.ts';
-import { DEFINER_SCHEMA_COLUMNS, CURRENT_GRANTEE_SQL, readMysqlGrants } from '../../mysql-accounts.ts';
+import { MYSQL_DEFINER_OBJECT_TABLES, CURRENT_GRANTEE_SQL, readMysqlGrants } from '../../mysql-accounts.ts';
 import {
   formatHostAndPort,
   quoteSqlLiteral,
@@ -8,7 +8,7 @@ import {
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
-  unsuitableAccountError,
+  unsuitableDatabaseAccountError,
 } from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
@@ -70,7 +70,7 @@ const END_SESSIONS: readonly string[] = [
  * statements at semicolons, so there is no IF.
  */
 function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['engine']): readonly string[] {
-  const uses = Object.entries(DEFINER_SCHEMA_COLUMNS).map(
+  const uses = Object.entries(MYSQL_DEFINER_OBJECT_TABLES).map(
     ([table, schema]) =>
       `EXISTS (SELECT 1 FROM information_schema.${table} WHERE ${schema} = ${quoteSqlLiteral(database)} AND definer = '{{name}}@%')`,
   );
@@ -128,12 +128,12 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
   const { admin, engine } = connection;
   const { name, own, supers } = await readMysqlGrants(database);
   if (own.has('SUPER') && own.has('CREATE USER')) {
-    if ([...supers].every((one) => one === name)) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    if ([...supers].every((one) => one === name)) throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
-  if (!own.has('CREATE USER')) throw unsuitableAccountError(admin, 'may not create users (CREATE USER)');
+  if (!own.has('CREATE USER')) throw unsuitableDatabaseAccountError(admin, 'may not create users (CREATE USER)');
   if (engine === 'mariadb' && !own.has('CONNECTION ADMIN'))
-    throw unsuitableAccountError(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
+    throw unsuitableDatabaseAccountError(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
   if (engine === 'mysql' && !own.has('CONNECTION_ADMIN')) return [SESSIONS_STAY];
   return [];
 }

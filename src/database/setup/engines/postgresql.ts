@@ -4,12 +4,12 @@ import { percentEncode } from '../../output/fields.ts';
 import {
   formatHostAndPort,
   quoteSqlLiteral,
-  buildLongUsernameTemplate,
+  buildLongDatabaseUsernameTemplate,
   ONLY_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
-  unsuitableAccountError,
+  unsuitableDatabaseAccountError,
 } from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
@@ -19,7 +19,7 @@ export const postgresqlSetupEngine: DatabaseSetupEngine = {
   protocol: 'postgresql',
   statementsOf,
   connectionData,
-  usernameTemplate: buildLongUsernameTemplate,
+  usernameTemplate: buildLongDatabaseUsernameTemplate,
   accountSql,
   checkAccount,
 };
@@ -189,12 +189,12 @@ async function checkAccount(
      FROM pg_roles WHERE rolname = current_user`,
   );
   if (own?.['rolsuper'] === true) {
-    if (own['others'] === 0) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    if (own['others'] === 0) throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
-  if (own?.['rolcreaterole'] !== true) throw unsuitableAccountError(admin, 'may not create roles (CREATEROLE)');
+  if (own?.['rolcreaterole'] !== true) throw unsuitableDatabaseAccountError(admin, 'may not create roles (CREATEROLE)');
   if (own['signals'] !== true)
-    throw unsuitableAccountError(admin, "may not terminate other users' sessions (pg_signal_backend)");
+    throw unsuitableDatabaseAccountError(admin, "may not terminate other users' sessions (pg_signal_backend)");
   for (const group of new Set(roles.map((role) => groupOf(role, connection)))) {
     const [there] = await database.query(
       `SELECT pg_has_role(oid, 'MEMBER') AS member,
@@ -204,18 +204,18 @@ async function checkAccount(
       [group],
     );
     if (there === undefined)
-      throw unsuitableAccountError(
+      throw unsuitableDatabaseAccountError(
         `there is no group ${group}:`,
         'create it, and grant it the privileges that its members need',
       );
     if (there['member'] !== true)
-      throw unsuitableAccountError(
+      throw unsuitableDatabaseAccountError(
         admin,
         `is not a member of ${group}, so cannot reassign objects that the group's members create`,
       );
     // From PostgreSQL 16 on CREATEROLE alone does not let an account grant any role.
     if (Number(own['version']) >= 160_000 && there['grants'] !== true) {
-      throw unsuitableAccountError(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
+      throw unsuitableDatabaseAccountError(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
     }
   }
   const warnings: string[] = [];

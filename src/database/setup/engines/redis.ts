@@ -6,7 +6,7 @@ import {
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
-  unsuitableAccountError,
+  unsuitableDatabaseAccountError,
 } from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
@@ -116,13 +116,16 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
     }
   };
   // Without rules it changes nothing, and that one is nobody's name.
-  if (!(await may('ACL SETUSER', admin))) throw unsuitableAccountError(admin, 'may not create users (+acl|setuser)');
+  if (!(await may('ACL SETUSER', admin)))
+    throw unsuitableDatabaseAccountError(admin, 'may not create users (+acl|setuser)');
   if (!(await may('ACL DELUSER', 'quorate-nobody')))
-    throw unsuitableAccountError(admin, 'may not remove users (+acl|deluser)');
-  if (!(await may('ACL GETUSER', admin))) throw unsuitableAccountError(admin, 'may not read users (+acl|getuser)');
+    throw unsuitableDatabaseAccountError(admin, 'may not remove users (+acl|deluser)');
+  if (!(await may('ACL GETUSER', admin)))
+    throw unsuitableDatabaseAccountError(admin, 'may not read users (+acl|getuser)');
   const warnings = (await letsAnybodyIn(database)) ? [NO_PASSWORD_WARNING] : [];
   if (!(await may('ACL LIST'))) return warnings;
-  if (!(await hasOtherAdministrator(database, admin))) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+  if (!(await hasOtherAdministrator(database, admin)))
+    throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
   return [...warnings, superuserWarning(admin)];
 }
 

@@ -1,28 +1,28 @@
 import { allowsParameters } from '../../policy/acl.ts';
 import { CAPABILITY_BITS } from '../../policy/parse.ts';
-import { renderRuleForAnyEntity } from '../../policy/template.ts';
+import { renderTemplatedRuleWithWildcards } from '../../policy/template.ts';
 import type { PolicyEvaluator } from '../policy-evaluator.ts';
 import {
-  findNameMatchingRule,
+  findResourceNameMatchedByRule,
   parseApiPathPattern,
   fillApiPathPattern,
   parsePolicyRulePath,
   formatPlaceholderPath,
 } from '../path-patterns.ts';
-import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from '../access-steps.ts';
+import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from '../access-steps.ts';
 import type { SimulatedVaultToken, ClusterAccessModel } from '../cluster-model.ts';
 import { listTokensAfterPolicyRemoval } from './tokens-after-policy-removal.ts';
-import type { PolicyAttachmentLink, PolicyRemovalRequest } from './policy-removal-requests.ts';
+import type { RemovablePolicyAttachment, PolicyRemovalRequest } from './policy-removal-requests.ts';
 import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './policy-attachment-routes.ts';
 
 /** Editors with the same policies, which differ only in the values of their templates. */
 interface EditorClass {
   readonly mayAllow: (request: PolicyRemovalRequest) => boolean;
-  readonly editors: TokenWithAccessSteps[];
+  readonly editors: TokenWithEscalationSteps[];
 }
 
 interface Restricted {
-  readonly open: TokenWithAccessSteps;
+  readonly open: TokenWithEscalationSteps;
   routes?: readonly PolicyAttachmentRoute[];
   /** The number of its links that were breakable when it was last reduced. */
   breakable: number;
@@ -32,14 +32,14 @@ interface Restricted {
  * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the editors: credentials
  * that can change policies, identities or roles. Either kind can be found first.
  */
-export class DenyRemovalSearch {
+export class RemovableDenyRuleSearch {
   readonly #world: ClusterAccessModel;
   readonly #evaluator: PolicyEvaluator;
   readonly #classes = new Map<string, EditorClass>();
   readonly #editorKeys = new Set<string>();
   readonly #restricted: Restricted[] = [];
   /** The steps that break a link, by the link's id. */
-  readonly #trails = new Map<string, readonly AccessStep[]>();
+  readonly #trails = new Map<string, readonly PrivilegeEscalationStep[]>();
   /** Results of this class: their originals are reduced again, so they need not be. */
   readonly #reduced = new WeakSet<SimulatedVaultToken>();
   #hasChanged = false;
@@ -49,7 +49,7 @@ export class DenyRemovalSearch {
     this.#evaluator = evaluator;
   }
 
-  add(open: TokenWithAccessSteps): void {
+  add(open: TokenWithEscalationSteps): void {
     const { credential } = open;
     if (this.#evaluator.isEditor(credential)) this.addEditor(open);
     if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
@@ -57,7 +57,7 @@ export class DenyRemovalSearch {
     this.#hasChanged = true;
   }
 
-  addEditor(editor: TokenWithAccessSteps): void {
+  addEditor(editor: TokenWithEscalationSteps): void {
     const { credential } = editor;
     const key = this.#evaluator.keyOf(credential);
     if (this.#editorKeys.has(key)) return;
@@ -70,11 +70,11 @@ export class DenyRemovalSearch {
   }
 
   /** Yields the reduced credentials that have become possible since the last call. */
-  *reduce(): Generator<TokenWithAccessSteps> {
+  *reduce(): Generator<TokenWithEscalationSteps> {
     if (!this.#hasChanged || this.#classes.size === 0) return;
     this.#hasChanged = false;
     const tried = new Set<string>();
-    const canBreak = (link: PolicyAttachmentLink): boolean => {
+    const canBreak = (link: RemovablePolicyAttachment): boolean => {
       if (!this.#trails.has(link.id) && !tried.has(link.id)) this.#tryEditors(link);
       tried.add(link.id);
       return this.#trails.has(link.id);
@@ -89,7 +89,7 @@ export class DenyRemovalSearch {
         this.#reduced.add(remainder.credential);
         yield {
           credential: remainder.credential,
-          trail: remainder.broken.reduce((all, { id }) => joinAccessSteps(this.#trails.get(id) ?? [], all), trail),
+          trail: remainder.broken.reduce((all, { id }) => joinEscalationSteps(this.#trails.get(id) ?? [], all), trail),
         };
       }
     }
@@ -102,7 +102,7 @@ export class DenyRemovalSearch {
     );
   }
 
-  #tryEditors(link: PolicyAttachmentLink): void {
+  #tryEditors(link: RemovablePolicyAttachment): void {
     for (const request of link.listRequests()) {
       for (const { mayAllow, editors } of this.#classes.values()) {
         if (editors.length > 1 && !mayAllow(request)) continue;
@@ -121,10 +121,12 @@ export class DenyRemovalSearch {
 function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
   const rules = [...token, ...identity]
     .flatMap((key) => world.policies.get(key)?.rules ?? [])
-    .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path) }));
+    .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderTemplatedRuleWithWildcards(rule).path) }));
   return ({ path, bits, parameters }) => {
     const kind = parseApiPathPattern(path);
-    const covering = rules.filter((one) => findNameMatchingRule(one.path, kind) !== undefined).map(({ rule }) => rule);
+    const covering = rules
+      .filter((one) => findResourceNameMatchedByRule(one.path, kind) !== undefined)
+      .map(({ rule }) => rule);
     const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
     if (parameters === undefined || granting.length === 0) return granting.length > 0;
     // Rules for one path pool their allowed parameters.
@@ -139,7 +141,7 @@ function findStep(
   editor: SimulatedVaultToken,
   request: PolicyRemovalRequest,
   effect: string,
-): AccessStep | undefined {
+): PrivilegeEscalationStep | undefined {
   const { bits, parameters } = request;
   const kind = parseApiPathPattern(request.path);
   for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {

@@ -8,20 +8,20 @@ import {
   type ClusterAccessModel,
 } from '../cluster-model.ts';
 import {
-  type PolicyAttachmentLink,
-  buildEntityPolicyListLink,
-  buildEntityPolicyLink,
-  buildSubgroupLink,
-  buildGroupPolicyLink,
-  buildGroupMembershipLink,
-  buildRolePolicyListLink,
-  buildRoleDefaultPolicyLink,
-  buildRoleEntityLink,
-  buildRolePolicyLink,
-  buildAliasTemplateValuesLink,
-  buildGroupTemplateValuesLink,
-  buildPolicyExistenceLink,
-  buildUserDirectoryGroupLink,
+  type RemovablePolicyAttachment,
+  buildAllEntityPoliciesRemoval,
+  buildEntityPolicyRemoval,
+  buildSubgroupMembershipRemoval,
+  buildGroupPolicyRemoval,
+  buildGroupMembershipRemoval,
+  buildAllRolePoliciesRemoval,
+  buildRoleDefaultPolicyRemoval,
+  buildEntityAliasRemoval,
+  buildRolePolicyRemoval,
+  buildAliasTemplateValuesChange,
+  buildGroupTemplateValuesChange,
+  buildPolicyDeletion,
+  buildDirectoryGroupMembershipRemoval,
   type NamespacedGroup,
 } from './policy-removal-requests.ts';
 
@@ -31,7 +31,7 @@ export interface PolicyAttachmentRoute {
   readonly kind: 'token' | 'identity' | 'entity' | 'group' | 'alias';
   /** A policy key, or the id of the entity, group or alias. */
   readonly id: string;
-  readonly links: readonly PolicyAttachmentLink[];
+  readonly links: readonly RemovablePolicyAttachment[];
 }
 
 /** Lists the routes to a credential's policies, and to its entity's groups and aliases. */
@@ -42,31 +42,31 @@ export function listPolicyAttachmentRoutes(
   const { role, entity: known } = credential;
   // A token alone cannot log in again, and the server refuses it once its entity is deleted.
   const login =
-    role === undefined || known === undefined ? [] : [buildRoleEntityLink(role, known.namespace, known.entity)];
+    role === undefined || known === undefined ? [] : [buildEntityAliasRemoval(role, known.namespace, known.entity)];
   const memberships = listMemberships(world, credential, login);
   const toPolicy = (
     kind: 'token' | 'identity',
     key: NamespacedPolicyName,
-    chains: readonly (readonly PolicyAttachmentLink[])[],
+    chains: readonly (readonly RemovablePolicyAttachment[])[],
   ): PolicyAttachmentRoute[] =>
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
-      links: [buildPolicyExistenceLink(world, key), ...links],
+      links: [buildPolicyDeletion(world, key), ...links],
     }));
-  const identityChains = (key: NamespacedPolicyName): readonly (readonly PolicyAttachmentLink[])[] => [
+  const identityChains = (key: NamespacedPolicyName): readonly (readonly RemovablePolicyAttachment[])[] => [
     ...(known !== undefined && buildNamespacedPolicyNames(known.namespace, known.entity.policies).includes(key)
       ? [
           [
-            buildEntityPolicyLink(known.namespace, known.entity, key),
-            buildEntityPolicyListLink(known.namespace, known.entity),
+            buildEntityPolicyRemoval(known.namespace, known.entity, key),
+            buildAllEntityPoliciesRemoval(known.namespace, known.entity),
             ...login,
           ],
         ]
       : []),
     ...memberships
       .filter(({ placed }) => buildNamespacedPolicyNames(placed.namespace, placed.group.policies).includes(key))
-      .map(({ placed, links }) => [buildGroupPolicyLink(placed, key), ...links]),
+      .map(({ placed, links }) => [buildGroupPolicyRemoval(placed, key), ...links]),
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
@@ -81,64 +81,66 @@ export function listPolicyAttachmentRoutes(
     ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: placed.group.id,
-      links: [...links, buildGroupTemplateValuesLink(placed)],
+      links: [...links, buildGroupTemplateValuesChange(placed)],
     })),
     ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
-      links: [buildAliasTemplateValuesLink(known.namespace, alias)],
+      links: [buildAliasTemplateValuesChange(known.namespace, alias)],
     })),
   ];
 }
 
 interface Membership {
   readonly placed: NamespacedGroup;
-  readonly links: readonly PolicyAttachmentLink[];
+  readonly links: readonly RemovablePolicyAttachment[];
 }
 
 /** One entry for each chain of groups, so a group that is reached in two ways appears twice. */
 function listMemberships(
   world: ClusterAccessModel,
   { entity, group }: SimulatedVaultToken,
-  login: readonly PolicyAttachmentLink[],
+  login: readonly RemovablePolicyAttachment[],
 ): readonly Membership[] {
   const climb = (
     placed: NamespacedGroup,
-    links: readonly PolicyAttachmentLink[],
+    links: readonly RemovablePolicyAttachment[],
     below: readonly NamespacedGroup[],
   ): readonly Membership[] => [
     { placed, links },
     ...world
       .parentGroups(placed.group.id)
       .filter((parent) => parent !== placed && !below.includes(parent))
-      .flatMap((parent) => climb(parent, [buildSubgroupLink(placed, parent), ...links], [...below, placed])),
+      .flatMap((parent) =>
+        climb(parent, [buildSubgroupMembershipRemoval(placed, parent), ...links], [...below, placed]),
+      ),
   ];
   const direct = [
     ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
     ...world.groups.filter((placed) => placed.group.id === group),
   ];
-  return direct.flatMap((placed) => climb(placed, [buildGroupMembershipLink(world, placed), ...login], []));
+  return direct.flatMap((placed) => climb(placed, [buildGroupMembershipRemoval(world, placed), ...login], []));
 }
 
 function listRoleChains(
   world: ClusterAccessModel,
   role: NamespacedRole,
   key: NamespacedPolicyName,
-): readonly (readonly PolicyAttachmentLink[])[] {
+): readonly (readonly RemovablePolicyAttachment[])[] {
   const chainsFrom = (
     source: NamespacedRole,
-    links: readonly PolicyAttachmentLink[],
-  ): readonly (readonly PolicyAttachmentLink[])[] =>
+    links: readonly RemovablePolicyAttachment[],
+  ): readonly (readonly RemovablePolicyAttachment[])[] =>
     buildNamespacedPolicyNames(source.namespace, source.policies).includes(key)
-      ? [[buildRolePolicyLink(source, key), buildRolePolicyListLink(source), ...links]]
+      ? [[buildRolePolicyRemoval(source, key), buildAllRolePoliciesRemoval(source), ...links]]
       : [];
   return [
     ...chainsFrom(role, []),
     ...listDirectoryGroups(world, role).flatMap((group) =>
-      chainsFrom(group, [buildUserDirectoryGroupLink(role, group)]),
+      chainsFrom(group, [buildDirectoryGroupMembershipRemoval(role, group)]),
     ),
     ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
-      ? [[buildRoleDefaultPolicyLink(role)]]
+      ? [[buildRoleDefaultPolicyRemoval(role)]]
       : []),
   ];
 }

@@ -22,7 +22,7 @@ export interface PolicyRemovalRequest {
 }
 
 /** One link between a credential and a policy, with the requests that break the link. */
-export interface PolicyAttachmentLink {
+export interface RemovablePolicyAttachment {
   /** Unique on a cluster. */
   readonly id: string;
   /** Completes "deletes PATH, which …". */
@@ -76,10 +76,10 @@ function editAlias(namespace: string, { id }: Alias, parameters: readonly string
   ]);
 }
 
-export function buildPolicyExistenceLink(
+export function buildPolicyDeletion(
   { export: { flavour } }: ClusterAccessModel,
   key: NamespacedPolicyName,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   const [base, name] = [`${getPolicyNamespace(key)}sys`, getPolicyName(key)];
   const listRequests = (): readonly PolicyRemovalRequest[] =>
     listPolicyCaseVariants(name, flavour).flatMap((spelling) => {
@@ -92,10 +92,10 @@ export function buildPolicyExistenceLink(
   return { id: `policy ${key}`, effect: `removes policy ${name}`, listRequests };
 }
 
-export function buildGroupPolicyLink(
+export function buildGroupPolicyRemoval(
   { group, namespace }: NamespacedGroup,
   key: NamespacedPolicyName,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   return {
     id: `group-policy ${group.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from group ${group.name}`,
@@ -103,10 +103,10 @@ export function buildGroupPolicyLink(
   };
 }
 
-export function buildSubgroupLink(
+export function buildSubgroupMembershipRemoval(
   member: NamespacedGroup,
   { group, namespace }: NamespacedGroup,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   return {
     id: `subgroup ${member.group.id} ${group.id}`,
     effect: `removes group ${member.group.name} from group ${group.name}`,
@@ -117,10 +117,10 @@ export function buildSubgroupLink(
   };
 }
 
-export function buildGroupMembershipLink(
+export function buildGroupMembershipRemoval(
   world: ClusterAccessModel,
   { group, namespace }: NamespacedGroup,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   const listRequests = (): readonly PolicyRemovalRequest[] => {
     const edit = editIdentity(namespace, 'group', group);
     if (group.type === 'internal') return [...edit.deletes, ...edit.writes('member_entity_ids')];
@@ -144,7 +144,7 @@ export function buildGroupMembershipLink(
 }
 
 /** The values that a templated rule reads from a group: without them the rule is dropped. */
-export function buildGroupTemplateValuesLink({ group, namespace }: NamespacedGroup): PolicyAttachmentLink {
+export function buildGroupTemplateValuesChange({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
   return {
     id: `group-values ${group.id}`,
     effect: `changes the values that templates read from group ${group.name}`,
@@ -152,7 +152,7 @@ export function buildGroupTemplateValuesLink({ group, namespace }: NamespacedGro
   };
 }
 
-export function buildAliasTemplateValuesLink(namespace: string, alias: Alias): PolicyAttachmentLink {
+export function buildAliasTemplateValuesChange(namespace: string, alias: Alias): RemovablePolicyAttachment {
   return {
     id: `alias-values ${alias.id}`,
     effect: `changes the values that templates read from alias ${alias.name}`,
@@ -160,11 +160,11 @@ export function buildAliasTemplateValuesLink(namespace: string, alias: Alias): P
   };
 }
 
-export function buildEntityPolicyLink(
+export function buildEntityPolicyRemoval(
   namespace: string,
   entity: ExportedEntity,
   key: NamespacedPolicyName,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   return {
     id: `entity-policy ${entity.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from entity ${entity.name}`,
@@ -173,7 +173,7 @@ export function buildEntityPolicyLink(
 }
 
 /** A merge keeps the source entity's tokens and groups, and drops all of its policies. */
-export function buildEntityPolicyListLink(namespace: string, entity: ExportedEntity): PolicyAttachmentLink {
+export function buildAllEntityPoliciesRemoval(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
   return {
     id: `entity-policies ${entity.id}`,
     effect: `removes the policies of entity ${entity.name}`,
@@ -182,11 +182,11 @@ export function buildEntityPolicyListLink(namespace: string, entity: ExportedEnt
 }
 
 /** Without this link, the next login by the role creates an entity that has no policies and no groups. */
-export function buildRoleEntityLink(
+export function buildEntityAliasRemoval(
   role: NamespacedRole,
   namespace: string,
   entity: ExportedEntity,
-): PolicyAttachmentLink {
+): RemovablePolicyAttachment {
   const listRequests = (): readonly PolicyRemovalRequest[] => [
     ...editIdentity(namespace, 'entity', entity).deletes,
     write(`${namespace}identity/entity/batch-delete`),
@@ -206,7 +206,7 @@ export function buildRoleEntityLink(
   };
 }
 
-export function buildRolePolicyLink(role: NamespacedRole, key: NamespacedPolicyName): PolicyAttachmentLink {
+export function buildRolePolicyRemoval(role: NamespacedRole, key: NamespacedPolicyName): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => [
     write(path, ...POLICY_PARAMETERS),
@@ -220,7 +220,7 @@ export function buildRolePolicyLink(role: NamespacedRole, key: NamespacedPolicyN
 }
 
 /** All of a role's policies at once. A directory's user can still log in when the server's entry is deleted. */
-export function buildRolePolicyListLink(role: NamespacedRole): PolicyAttachmentLink {
+export function buildAllRolePoliciesRemoval(role: NamespacedRole): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => {
     if (role.type === 'approle') return [remove(`${path}/policies`)];
@@ -229,7 +229,10 @@ export function buildRolePolicyListLink(role: NamespacedRole): PolicyAttachmentL
   return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
 }
 
-export function buildUserDirectoryGroupLink(user: NamespacedRole, group: NamespacedRole): PolicyAttachmentLink {
+export function buildDirectoryGroupMembershipRemoval(
+  user: NamespacedRole,
+  group: NamespacedRole,
+): RemovablePolicyAttachment {
   return {
     id: `user-group ${getRoleApiPath(user)} ${group.name}`,
     effect: `removes ${user.name} from group ${group.name}`,
@@ -237,7 +240,7 @@ export function buildUserDirectoryGroupLink(user: NamespacedRole, group: Namespa
   };
 }
 
-export function buildRoleDefaultPolicyLink(role: NamespacedRole): PolicyAttachmentLink {
+export function buildRoleDefaultPolicyRemoval(role: NamespacedRole): RemovablePolicyAttachment {
   const path = DIRECTORY_AUTH_TYPES.has(role.type) ? `${role.namespace}auth/${role.mount}config` : getRoleApiPath(role);
   return {
     id: `role-default ${path}`,
@@ -253,7 +256,7 @@ export function getRoleApiPath({ namespace, mount, kind, name }: NamespacedRole)
 }
 
 /** Patterns that cover all requests above, relative to a namespace: a credential without any of them breaks no link. */
-export function listRemovalRequestPatterns(authMounts: readonly string[]): readonly PolicyRemovalRequest[] {
+export function listPolicyRemovalRequestPatterns(authMounts: readonly string[]): readonly PolicyRemovalRequest[] {
   const identity = ['entity', 'group', 'group-alias', ...ENTITY_ALIAS_PATHS].flatMap((kind) => [kind, `${kind}/{...}`]);
   const auth = authMounts.flatMap((mount) =>
     ['config', 'role/{}', 'role/{}/policies', 'role/{}/role-id', 'users/{...}', 'groups/{...}', 'certs/{}'].map(

@@ -2,13 +2,13 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { CAPABILITY_BITS } from '../../policy/parse.ts';
 import { predictEntityFromFirstLogin } from '../role-credentials.ts';
 import type { SimulatedVaultToken, ResolvedEntity, ClusterAccessModel } from '../cluster-model.ts';
-import type { PolicyAttachmentLink } from './policy-removal-requests.ts';
+import type { RemovablePolicyAttachment } from './policy-removal-requests.ts';
 import type { PolicyAttachmentRoute } from './policy-attachment-routes.ts';
 
 /** A credential after some of its links were broken. */
 export interface TokenAfterPolicyRemoval {
   readonly credential: SimulatedVaultToken;
-  readonly broken: readonly PolicyAttachmentLink[];
+  readonly broken: readonly RemovablePolicyAttachment[];
 }
 
 /**
@@ -20,7 +20,7 @@ export function listTokensAfterPolicyRemoval(
   world: ClusterAccessModel,
   credential: SimulatedVaultToken,
   routes: readonly PolicyAttachmentRoute[],
-  canBreak: (link: PolicyAttachmentLink) => boolean,
+  canBreak: (link: RemovablePolicyAttachment) => boolean,
 ): readonly TokenAfterPolicyRemoval[] {
   const breakable = routes.filter(({ links }) => links.some(canBreak));
   const toPolicies = breakable.filter(({ kind }) => kind === 'token' || kind === 'identity');
@@ -35,9 +35,9 @@ export function listTokensAfterPolicyRemoval(
   const breakAllExcept = (
     kept: readonly PolicyAttachmentRoute[],
     candidates: readonly PolicyAttachmentRoute[],
-  ): readonly PolicyAttachmentLink[] => {
+  ): readonly RemovablePolicyAttachment[] => {
     const needed = new Set(kept.flatMap(({ links }) => links.map(({ id }) => id)));
-    const broken = new Map<string, PolicyAttachmentLink>();
+    const broken = new Map<string, RemovablePolicyAttachment>();
     for (const { links } of candidates) {
       if (links.some(({ id }) => broken.has(id))) continue;
       const link = links.find((one) => !needed.has(one.id) && canBreak(one));
@@ -59,7 +59,7 @@ export function listTokensAfterPolicyRemoval(
 function breakLinks(
   credential: SimulatedVaultToken,
   routes: readonly PolicyAttachmentRoute[],
-  broken: readonly PolicyAttachmentLink[],
+  broken: readonly RemovablePolicyAttachment[],
 ): SimulatedVaultToken {
   const ids = new Set(broken.map(({ id }) => id));
   const isLost = (kind: PolicyAttachmentRoute['kind'], id: string): boolean => {

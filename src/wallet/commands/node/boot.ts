@@ -15,10 +15,10 @@ import {
 import { defineCommand } from '../../../cli/command.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import {
-  type ResolvedWallet,
+  type WalletWithConfig,
   resolveNodeName,
   nodeOptions,
-  type NodeOptionValues,
+  type MpcNodeOptionValues,
   type OpenedNodeKeys,
   openNodeKeys,
   connectToNodeKvStore,
@@ -132,8 +132,8 @@ export const command = defineCommand({
  */
 function createBootAttempt(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   missing: BootWithoutLocalStateOptions,
   certify: (signer: NodeSigner) => Promise<void>,
 ): () => Promise<NodeBootResult> {
@@ -150,8 +150,8 @@ function createBootAttempt(
       node = await connectToNodeKvStore(context, known, keys);
       await certify(keys.keys.signer);
     }
-    const { bootNode } = await import('../../shares/load-shares-at-boot.ts');
-    return bootNode(known.wallet, node, missing);
+    const { loadSharesAtNodeBoot } = await import('../../shares/load-shares-at-boot.ts');
+    return loadSharesAtNodeBoot(known.wallet, node, missing);
   };
   return async () => {
     const old = node !== undefined;
@@ -196,7 +196,7 @@ async function notifySystemdReady(context: CommandContext): Promise<void> {
 /** Such a server says that it is sealed. */
 async function findUninitialisedError(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   values: { readonly node?: string },
 ): Promise<QuorateError | undefined> {
   const { peers } = await context.cluster(getShareLocation(known, resolveNodeName(context, values.node)).choice);

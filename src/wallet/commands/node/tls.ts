@@ -8,10 +8,10 @@ import { isFolderOnTmpfs } from '../../shares/exec-with-shares.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { resolveNodeWallet } from '../shares/inline-wallet-options.ts';
 import {
-  type ResolvedWallet,
+  type WalletWithConfig,
   resolveNodeName,
   nodeOptions,
-  type NodeOptionValues,
+  type MpcNodeOptionValues,
   openNodeKeys,
   getShareLocation,
   walletOptions,
@@ -98,7 +98,7 @@ const STANDARD_OUTPUT = '-';
  */
 export async function prepareTlsIssuer(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   node: string,
   folder: string,
 ): Promise<(signer: NodeSigner) => Promise<Date | Secret>> {
@@ -119,8 +119,8 @@ export async function prepareTlsIssuer(
 
 async function createRoot(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   names: readonly string[],
 ): Promise<undefined> {
   const { isHostName, createNodeRootCertificate } = await import('../../tls/root-certificate.ts');
@@ -153,8 +153,8 @@ interface TlsFinding {
 
 async function checkAll(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   output: string | undefined,
 ): Promise<number | undefined> {
   const { wallet, tlsRoots } = known;
@@ -198,8 +198,8 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
 /** What the nodes' names are to each other, and on a node what its program reads. */
 async function checkTlsFiles(
   context: CommandContext,
-  known: ResolvedWallet,
-  values: NodeOptionValues,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
   output: string | undefined,
 ): Promise<readonly TlsFinding[]> {
   const { loadNodeTrustRoots } = await import('../../tls/root-certificate.ts');

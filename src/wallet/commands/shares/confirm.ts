@@ -13,10 +13,10 @@ import {
   parseWaitDeadline,
   runShareRefreshUntilDone,
   reportRefreshProgress,
-  waitForEpochOption,
+  waitForRefreshOption,
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
-import { parseEpoch } from './report-staged-share.ts';
+import { parseShareEpoch } from './report-staged-share.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {
@@ -35,7 +35,7 @@ const options = {
     value: 'TEXT',
     description: "with --without-evidence: why you confirm, recorded in every node's KV store",
   },
-  ...waitForEpochOption,
+  ...waitForRefreshOption,
 } as const;
 
 /** `quorate shares confirm WALLET`: brings the evidence without which a node never destroys an earlier epoch. */
@@ -59,7 +59,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const offered = readOffered(values);
-    const epoch = parseEpoch(values.epoch);
+    const epoch = parseShareEpoch(values.epoch);
     const until = parseWaitDeadline(values.wait);
     const known = await resolveNodeWallet(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values);

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { announceGpgPrompt, withSigningPrompts } from '../../../cli/terminal/passphrase-prompts.ts';
+import { announceGpgPrompt, withSshPassphrasePrompts } from '../../../cli/terminal/passphrase-prompts.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';
@@ -99,7 +99,7 @@ async function drill(
   } finally {
     piece.wipe();
   }
-  const signer = withSigningPrompts(context, sshKeygen, { owner: custodian.name, object: 'the drill' });
+  const signer = withSshPassphrasePrompts(context, sshKeygen, { owner: custodian.name, object: 'the drill' });
   const file =
     key && (await recordBackupDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
   const { wallet, node, epoch } = signed.manifest.header;

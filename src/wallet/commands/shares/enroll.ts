@@ -7,19 +7,19 @@ import type { NodeSigner } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/signed-node-statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { hsmTokenOptions } from '../../../hsm/cli/open-session.ts';
-import { pinOptions, type PinOptionValues } from '../../../hsm/cli/pin-options.ts';
+import { hsmPinOptions, type HsmPinOptionValues } from '../../../hsm/cli/pin-options.ts';
 import {
   openNodeHsmSession,
   saveNodeHsmToken,
   readNodeHsmToken,
   type HsmTokenOptionValues,
 } from '../../cli/hsm-token.ts';
-import { resolveNodeHome, nodeOptions } from '../../cli/load-wallet.ts';
+import { resolveMpcNodeHomeFolder, nodeOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares enroll WALLET`: the node's signing key, in a file or a token, and what to pin. */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'the wallet that this MPC node will join' }],
-  options: { home: nodeOptions.home, ...hsmTokenOptions, ...pinOptions },
+  options: { home: nodeOptions.home, ...hsmTokenOptions, ...hsmPinOptions },
   examples: [
     {
       command: 'quorate shares enroll treasury',
@@ -34,7 +34,7 @@ export const command = defineCommand({
     if (!isWalletName(wallet)) {
       throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');
     }
-    const home = resolveNodeHome(context, values.home);
+    const home = resolveMpcNodeHomeFolder(context, values.home);
     await ensurePrivateFolder(home);
     const { signer, made, where, used } = await enroll(context, home, wallet, values);
     const state = openNodeStateFile(home, wallet);
@@ -55,7 +55,7 @@ async function enroll(
   context: CommandContext,
   home: string,
   wallet: string,
-  values: HsmTokenOptionValues & PinOptionValues,
+  values: HsmTokenOptionValues & HsmPinOptionValues,
 ): Promise<{ readonly signer: NodeSigner; readonly made: boolean; readonly where: string; readonly used: boolean }> {
   const named = [values.module, values.token, values.serial, values.slot].some((one) => one !== undefined);
   const before = await readNodeHsmToken(home);
@@ -72,10 +72,10 @@ async function enroll(
   const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };
   const { session, token, close } = await openNodeHsmSession(context, chosen, values);
   try {
-    const { ensureHsmSigningKey, hasHsmEpochKeys } = await import('../../shares/hsm-keys.ts');
+    const { ensureHsmSigningKey, hasHsmShareEncryptionKeys } = await import('../../shares/hsm-keys.ts');
     const enrolled = await ensureHsmSigningKey(session);
     await saveNodeHsmToken(home, token);
-    return { ...enrolled, where: `token "${token.label}"`, used: await hasHsmEpochKeys(session, wallet) };
+    return { ...enrolled, where: `token "${token.label}"`, used: await hasHsmShareEncryptionKeys(session, wallet) };
   } finally {
     close();
   }

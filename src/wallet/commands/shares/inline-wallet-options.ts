@@ -8,11 +8,11 @@ import { isValidSigningKey } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/signed-node-statement.ts';
 import {
   loadConfiguredWallet,
-  type ResolvedWallet,
+  type WalletWithConfig,
   resolveNodeName,
-  type NodeOptionValues,
+  type MpcNodeOptionValues,
 } from '../../cli/load-wallet.ts';
-import { getVaultVariableName } from '../../../vault/cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../../../vault/cluster/cli-name.ts';
 
 /** The options that say without a quorate.yaml what a node needs to know of its wallet. */
 export const inlineWalletOptions = {
@@ -39,7 +39,7 @@ export const inlineWalletOptions = {
   },
 } as const;
 
-type InlineWalletValues = OptionValues<typeof inlineWalletOptions> & Pick<NodeOptionValues, 'node'>;
+type InlineWalletValues = OptionValues<typeof inlineWalletOptions> & Pick<MpcNodeOptionValues, 'node'>;
 
 /**
  * The wallet as options and environment describe it, which takes reading no file; undefined where they pin no keys, so
@@ -50,7 +50,7 @@ function parseInlineWallet(
   context: CommandContext,
   name: string,
   values: InlineWalletValues,
-): ResolvedWallet | undefined {
+): WalletWithConfig | undefined {
   const { env } = context;
   const pinned = values['signing-key'] ?? splitWords(env['QUORATE_SIGNING_KEYS']);
   if (pinned.length === 0) {
@@ -87,7 +87,7 @@ function parseInlineWallet(
   }
   const address = values.address ?? splitWords(env['BAO_ADDR'] ?? env['VAULT_ADDR']);
   if (address.length === 0)
-    throw new QuorateError('usage', `no server address: specify --address, or set ${getVaultVariableName('ADDR')}`);
+    throw new QuorateError('usage', `no server address: specify --address, or set ${getVaultEnvVariableName('ADDR')}`);
   const login = values.login ?? env['QUORATE_LOGIN'];
   const { ca, pin, namespace } = values;
   const clusterId = values['cluster-id'] ?? env['QUORATE_CLUSTER_ID'];
@@ -140,6 +140,6 @@ export async function resolveNodeWallet(
   context: CommandContext,
   name: string,
   values: InlineWalletValues & { readonly 'accept-shared-root'?: boolean },
-): Promise<ResolvedWallet> {
+): Promise<WalletWithConfig> {
   return parseInlineWallet(context, name, values) ?? loadConfiguredWallet(context, name, values);
 }

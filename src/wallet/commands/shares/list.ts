@@ -2,11 +2,11 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { collectEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import {
-  exitStatusForStoreErrors,
+  getExitStatusForKvStoreErrors,
   connectToNodeKvStores,
   createOperatorSessionCache,
 } from './operator-vault-sessions.ts';
@@ -55,7 +55,7 @@ export const command = defineCommand({
       const { reached, shared } = await connectToNodeKvStores(context, known, loginAt);
       const gathered = await collectEpochStatements(known.wallet, reached);
       const { statements, faults } = gathered;
-      const signs = findStoreAnomalies(known.wallet, gathered);
+      const signs = findKvStoreAnomalies(known.wallet, gathered);
       const { committed, next, settled, advice } = computeWalletStatus(
         known.wallet,
         computeWalletState(known.wallet, statements),
@@ -84,7 +84,7 @@ export const command = defineCommand({
         formatSharedClusterWarnings(sharedRoot).map((line) => `${wallet}: ${line}`),
       ),
     ]);
-    return exitStatusForStoreErrors(away);
+    return getExitStatusForKvStoreErrors(away);
   },
 });
 

@@ -2,18 +2,18 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, type ExitStatus, isQuorateError } from '../../../core/errors.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
-import { createKvNodeStore } from '../../shares/kv-store.ts';
-import type { NodeStoreConnection } from '../../shares/copy-epoch-statements.ts';
+import { createKvShareStore } from '../../shares/kv-store.ts';
+import type { MpcNodeKvStoreConnection } from '../../shares/copy-epoch-statements.ts';
 import {
   fetchSessionClusterId,
-  type ResolvedWallet,
+  type WalletWithConfig,
   getShareLocation,
   assertNodeClusterId,
   type NodesSharingClusters,
 } from '../../cli/load-wallet.ts';
 
 interface Stores {
-  readonly reached: readonly NodeStoreConnection[];
+  readonly reached: readonly MpcNodeKvStoreConnection[];
   /** Nodes that share a cluster, by quorate.yaml and by what the clusters say of themselves. */
   readonly shared: NodesSharingClusters;
 }
@@ -24,18 +24,18 @@ interface Stores {
  */
 export async function connectToNodeKvStores(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   loginAt: OperatorSessionCache = createOperatorSessionCache(context),
 ): Promise<Stores> {
   const ids = new Map<string, string>();
   const reached = await Promise.all(
-    [...known.wallet.nodes.keys()].sort().map(async (node): Promise<NodeStoreConnection> => {
+    [...known.wallet.nodes.keys()].sort().map(async (node): Promise<MpcNodeKvStoreConnection> => {
       try {
         const { session, clusterId } = await loginAt(known, node);
         if (clusterId !== undefined) ids.set(node, clusterId);
         return {
           node,
-          store: createKvNodeStore(session, getShareLocation(known, node).mount, known.wallet, context.signal),
+          store: createKvShareStore(session, getShareLocation(known, node).mount, known.wallet, context.signal),
         };
       } catch (error) {
         if (isQuorateError(error) && error.code !== 'cancelled') return { node, fault: error };
@@ -50,7 +50,7 @@ export async function connectToNodeKvStores(
  * How a command ends that has asked all stores. One sealed store among others that cannot be reached is not what stands
  * in the way.
  */
-export function exitStatusForStoreErrors(faults: readonly Error[]): ExitStatus {
+export function getExitStatusForKvStoreErrors(faults: readonly Error[]): ExitStatus {
   if (faults.length === 0) return EXIT.done;
   return faults.every((one) => isQuorateError(one) && one.exit === EXIT.sealed) ? EXIT.sealed : EXIT.refused;
 }
@@ -60,9 +60,9 @@ export function exitStatusForStoreErrors(faults: readonly Error[]): ExitStatus {
  * their shares there. What went wrong at a cluster once is thrown again, not tried again.
  * @throws QuorateError `usage` (no such node), `cluster-mismatch`, and as logins do.
  */
-type OperatorSessionCache = (known: ResolvedWallet, node: string) => Promise<OperatorSession>;
+type OperatorSessionCache = (known: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
 
-export interface OperatorSession {
+export interface OperatorVaultSession {
   /** In the node's namespace. */
   readonly session: PeerSession;
   /** What the cluster calls itself. */
@@ -70,8 +70,8 @@ export interface OperatorSession {
 }
 
 export function createOperatorSessionCache(context: CommandContext): OperatorSessionCache {
-  const logins = new Map<string | undefined, Promise<OperatorSession>>();
-  const open = async (choice: Parameters<typeof logInToCluster>[1]): Promise<OperatorSession> => {
+  const logins = new Map<string | undefined, Promise<OperatorVaultSession>>();
+  const open = async (choice: Parameters<typeof logInToCluster>[1]): Promise<OperatorVaultSession> => {
     const { session } = await logInToCluster(context, choice, { unchecked: true });
     return { session, clusterId: await fetchSessionClusterId(context, session) };
   };

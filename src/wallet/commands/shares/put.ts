@@ -8,17 +8,17 @@ import { readFileWithLimit, readSecretDescriptor } from '../../../core/files/fil
 import { decodeText } from '../../../core/text-encoding.ts';
 import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
-  MAX_SHARE_DOCUMENT_BYTES,
+  MAX_KEY_SHARE_JSON_BYTES,
   parseCommitment,
   parseShareIndex,
   parseProtocolRunId,
   parseSharingScheme,
-  parseShareDocument,
-  type ShareDocument,
+  parseKeyShareJson,
+  type KeyShareJsonInput,
 } from '../../shares/share-input.ts';
 import { type ShareToStage, stageShare } from '../../shares/stage-new-share.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './report-staged-share.ts';
-import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
+import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
+import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/load-mpc-node.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
@@ -27,7 +27,7 @@ const options = {
   'from-json': {
     description: 'read the share, scheme, index, commitment and run id from a JSON document (default: standard input)',
   },
-  ...epochOption,
+  ...shareEpochOption,
   'scheme': {
     value: 'NAME',
     description:
@@ -45,11 +45,11 @@ const options = {
   },
   'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
-  ...waitForEpochOption,
+  ...waitForRefreshOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
-type ShareMetadata = Omit<ShareDocument, 'share'>;
+type ShareMetadata = Omit<KeyShareJsonInput, 'share'>;
 
 /** `quorate shares put WALLET`: encrypts this node's share of an epoch on the node, stores it, and reads it back. */
 export const command = defineCommand({
@@ -83,7 +83,7 @@ export const command = defineCommand({
           : known.wallet.verifier?.readsShare === true
             ? 'the verifier program accepts it'
             : 'its content was not verified';
-      return await reportStagedEpoch(context, known, node, {
+      return await reportStagedShare(context, known, node, {
         epoch,
         wait: values.wait,
         note: `stored and read back; ${check}`,
@@ -101,7 +101,7 @@ function parseShareMetadata(values: Values): ShareMetadata {
     index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
     run: run === undefined ? undefined : parseProtocolRunId(run),
-    epoch: parseEpoch(values.epoch),
+    epoch: parseShareEpoch(values.epoch),
   };
   if (values['from-json'] !== true) buildNewShare(described, new Uint8Array());
   return described;
@@ -117,11 +117,11 @@ function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMeta
 
 async function readNewShare(context: CommandContext, values: Values, described: ShareMetadata): Promise<ShareToStage> {
   const isDocument = values['from-json'] === true;
-  const bytes = await readInput(context, values, isDocument ? MAX_SHARE_DOCUMENT_BYTES : MAX_MPC_SHARE_BYTES);
+  const bytes = await readInput(context, values, isDocument ? MAX_KEY_SHARE_JSON_BYTES : MAX_MPC_SHARE_BYTES);
   if (!isDocument) return buildNewShare(described, bytes);
-  let document: ShareDocument | undefined;
+  let document: KeyShareJsonInput | undefined;
   try {
-    document = parseShareDocument(decodeText(bytes, 'the share document'));
+    document = parseKeyShareJson(decodeText(bytes, 'the share document'));
     assertShareSize(document.share);
     return buildNewShare(merge(described, document), document.share);
   } catch (error) {

@@ -5,13 +5,17 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/epochs.ts';
 import { readNodeWalletState } from '../../shares/node-state.ts';
-import { type RefreshStepResult, runNextRefreshStep, type PendingRefreshPhase } from '../../shares/refresh-steps.ts';
+import {
+  type RefreshStepResult,
+  runNextRefreshStep,
+  type PendingShareRefreshPhase,
+} from '../../shares/refresh-steps.ts';
 import { findShareLossError } from '../../shares/stored-share.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
 import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import type { ResolvedWallet } from '../../cli/load-wallet.ts';
-import { listNodesKeepingPreviousEpoch } from '../../shares/epoch-confirmation-checks.ts';
+import type { WalletWithConfig } from '../../cli/load-wallet.ts';
+import { listNodesKeepingPreviousShare } from '../../shares/epoch-confirmation-checks.ts';
 import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;
@@ -19,7 +23,7 @@ const MAX_POLL_INTERVAL_MS = 2000;
 const NEW_SNAPSHOT_WARNING =
   'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
 
-export const waitForEpochOption = {
+export const waitForRefreshOption = {
   wait: {
     value: 'SECONDS',
     description: "then keep running this node's share refresh steps until they finish, for at most this long",
@@ -33,7 +37,7 @@ export function parseWaitDeadline(wait: string | undefined): number {
 /** The steps that a node took, in words, and the statements that it still waits for. */
 export interface RefreshProgress {
   readonly did: readonly string[];
-  readonly waitsFor: PendingRefreshPhase | undefined;
+  readonly waitsFor: PendingShareRefreshPhase | undefined;
   /** The matters that are left for a person. */
   readonly warnings: readonly string[];
 }
@@ -45,7 +49,7 @@ export interface RefreshProgress {
  */
 export async function runShareRefreshUntilDone(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   opened: MpcNode,
   until: number,
   { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
@@ -53,7 +57,7 @@ export async function runShareRefreshUntilDone(
   const { wallet } = known;
   const { node, changed } = watchKvStoreChanges(opened);
   const did = [...done];
-  let waitsFor: PendingRefreshPhase | undefined;
+  let waitsFor: PendingShareRefreshPhase | undefined;
   for (;;) {
     const taken = await runRefreshSteps(wallet, node);
     did.push(...taken.steps);
@@ -110,7 +114,7 @@ async function collectRefreshWarnings(
   // With a spare node, reporting the loss is a regular step towards the next epoch.
   if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
   // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
-  const keeps = current !== undefined && listNodesKeepingPreviousEpoch(wallet, view, current).includes(node.name);
+  const keeps = current !== undefined && listNodesKeepingPreviousShare(wallet, view, current).includes(node.name);
   const shown = {
     'epoch-kept': keeps && waitsFor === undefined,
     'backup-missing': waitsFor === 'backups',
@@ -129,7 +133,7 @@ async function collectRefreshWarnings(
 /** Prints the command's result. @param more further keys for the JSON. @returns 3 while the node waits for others. */
 export function reportRefreshProgress(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   node: MpcNode,
   progress: RefreshProgress,
   more: object = {},
@@ -143,7 +147,7 @@ export function reportRefreshProgress(
   return waitsFor === undefined ? EXIT.done : EXIT.sealed;
 }
 
-function describeWait(waitsFor: PendingRefreshPhase): string {
+function describeWait(waitsFor: PendingShareRefreshPhase): string {
   return waitsFor === 'backups' ? 'waiting for the backups of all nodes' : `waiting for the ${waitsFor} of other nodes`;
 }
 
@@ -170,7 +174,7 @@ export function watchKvStoreChanges({ store, ...node }: MpcNode): {
 export async function runRefreshSteps(
   wallet: Wallet,
   node: MpcNode,
-): Promise<{ readonly steps: readonly string[]; readonly waitsFor: PendingRefreshPhase | undefined }> {
+): Promise<{ readonly steps: readonly string[]; readonly waitsFor: PendingShareRefreshPhase | undefined }> {
   const steps: string[] = [];
   for (;;) {
     const step = await runNextRefreshStep(wallet, node);

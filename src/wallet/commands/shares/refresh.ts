@@ -3,10 +3,10 @@ import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { abandonEpochOrLostShare } from '../../shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../shares/abandon-epoch.ts';
 import { isVerifiableScheme } from '../../shares/feldman-commitment.ts';
 import {
-  isEpochUncommittable,
+  isRefreshAbandonedOrContradicted,
   type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
@@ -24,8 +24,8 @@ import {
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
-import { runCommitmentVerifier } from '../../cli/external-share-verifier.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
@@ -81,7 +81,7 @@ export const command = defineCommand({
     }
     if (values.abandon !== undefined) {
       const epoch = parseIntegerOption(values.abandon, '--abandon');
-      const what = await abandonEpochOrLostShare(known.wallet, node, epoch);
+      const what = await abandonRefreshOrLostShare(known.wallet, node, epoch);
       done.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
     }
     return reportRefreshProgress(
@@ -113,7 +113,7 @@ async function copyStatements(
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
       reportWalletStatus(context, known, copied, shared, { carried: gathered.carried });
       if (status.committed < wanted) context.output.warn(`no new key shares were committed before --wait expired`);
-      if (gathered.faults.size > 0) return exitStatusForStoreErrors([...gathered.faults.values()]);
+      if (gathered.faults.size > 0) return getExitStatusForKvStoreErrors([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
     if (before === undefined) context.output.say('waiting for the nodes');
@@ -138,9 +138,10 @@ function verifyStagedEpochs(
     const { epochs, committed } = computeWalletState(wallet, statements);
     for (const one of epochs.values()) {
       const headers = [...one.staged.values()].map(({ header }) => header);
-      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !isEpochUncommittable(one);
+      const isComplete =
+        one.epoch > committed && headers.length === wallet.nodes.size && !isRefreshAbandonedOrContradicted(one);
       if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isVerifiableScheme(scheme))) continue;
-      await runCommitmentVerifier(context, verifier.program, headers);
+      await verifyCommitmentWithExternalProgram(context, verifier.program, headers);
       passed.add(one.epoch);
     }
   };

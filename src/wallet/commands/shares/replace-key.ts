@@ -9,7 +9,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
-import { collectEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node.ts';
 import { connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -48,7 +48,7 @@ export const command = defineCommand({
     const { wallet } = known;
     const old = wallet.nodes.get(node) ?? '';
     if (old === key) {
-      const signs = findStoreAnomalies(
+      const signs = findKvStoreAnomalies(
         wallet,
         await collectEpochStatements(wallet, (await connectToNodeKvStores(context, known)).reached),
       );

@@ -6,11 +6,11 @@ import type { MpcNode } from '../../shares/node-interfaces.ts';
 import { epochSchema } from '../../shares/signed-node-statement.ts';
 import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } from './refresh-loop.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import type { ResolvedWallet } from '../../cli/load-wallet.ts';
+import type { WalletWithConfig } from '../../cli/load-wallet.ts';
 
 /** The parts that the commands which stage an epoch have in common. */
 
-export const epochOption = {
+export const shareEpochOption = {
   epoch: {
     value: 'N',
     description:
@@ -18,7 +18,7 @@ export const epochOption = {
   },
 } as const;
 
-export function parseEpoch(text: string | undefined): number | undefined {
+export function parseShareEpoch(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const epoch = parseIntegerOption(text, '--epoch');
   if (v.is(epochSchema, epoch)) return epoch;
@@ -26,9 +26,9 @@ export function parseEpoch(text: string | undefined): number | undefined {
 }
 
 /** Prints that an epoch is staged. With `wait`, the node first follows it until it is settled. */
-export async function reportStagedEpoch(
+export async function reportStagedShare(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   node: MpcNode,
   { epoch, wait, note }: { readonly epoch: number; readonly wait: string | undefined; readonly note: string },
 ): Promise<ExitStatus> {

@@ -1,10 +1,10 @@
 import { defineCommand } from '../../../cli/command.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { stageRevertToEpoch } from '../../shares/stage-new-share.ts';
-import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
+import { stageRevertToEarlierShare } from '../../shares/stage-new-share.ts';
+import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './report-staged-share.ts';
+import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
@@ -13,8 +13,8 @@ export const command = defineCommand({
   options: {
     ...nodeCommandOptions,
     to: { value: 'EPOCH', description: 'earlier key share version (epoch) that all nodes revert to' },
-    ...epochOption,
-    ...waitForEpochOption,
+    ...shareEpochOption,
+    ...waitForRefreshOption,
   },
   examples: [
     {
@@ -28,12 +28,12 @@ export const command = defineCommand({
         hint: 'Run quorate shares status to see which key share versions (epochs) are still kept.',
       });
     }
-    const [to, next] = [parseIntegerOption(values.to, '--to'), parseEpoch(values.epoch)];
+    const [to, next] = [parseIntegerOption(values.to, '--to'), parseShareEpoch(values.epoch)];
     parseWaitDeadline(values.wait);
     const known = await resolveNodeWallet(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values);
-    const { epoch } = await stageRevertToEpoch(known.wallet, node, to, next);
-    return reportStagedEpoch(context, known, node, {
+    const { epoch } = await stageRevertToEarlierShare(known.wallet, node, to, next);
+    return reportStagedShare(context, known, node, {
       epoch,
       wait: values.wait,
       note: `reverts to the share of epoch ${to}`,

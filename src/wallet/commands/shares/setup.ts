@@ -1,20 +1,20 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../../cli/run-setup.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';
 import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createVaultResource } from '../../../vault/setup/resource.ts';
-import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
+import { recordPlannedVaultChanges } from '../../../cli/record-setup-changes.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
-import { buildNodeResources } from '../../setup/node-vault-resources.ts';
+import { buildMpcNodeVaultResources } from '../../setup/node-vault-resources.ts';
 import {
   findObsoleteNodeResources,
   groupNodesByNamespace,
   type ObsoleteNodeResources,
-  type NodeAdminSession,
+  type MpcNodeVaultAdminSession,
 } from '../../setup/obsolete-resources.ts';
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
@@ -104,7 +104,7 @@ export const command = defineCommand({
         session,
         changes,
         leftovers: found.find((leftovers) => leftovers.node === node)?.leftovers ?? [],
-        announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate shares setup', [...paths, ...issued]),
+        announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate shares setup', [...paths, ...issued]),
       });
     }
     for (const warning of warnings) context.output.warn(warning);
@@ -112,7 +112,7 @@ export const command = defineCommand({
     if (context.output.format === 'table') {
       for (const { node, file } of missing) context.output.say(`${node}: ${file} (new secret id)`);
     }
-    return await runSetup(context, {
+    return await applyVaultSetupFile(context, {
       targets,
       check,
       yes: values.yes === true,
@@ -143,11 +143,11 @@ async function logInAtNodes(
   context: CommandContext,
   known: ConfiguredWallet,
   names: readonly string[],
-): Promise<NodeAdminSession[]> {
+): Promise<MpcNodeVaultAdminSession[]> {
   // Reject a mistyped name before any login asks for a password.
   for (const node of names) getShareLocation(known, node);
   const loginAt = createOperatorSessionCache(context);
-  const nodes: NodeAdminSession[] = [];
+  const nodes: MpcNodeVaultAdminSession[] = [];
   for (const [node, config] of Object.entries(known.config.nodes)) {
     if (names.includes(node)) nodes.push({ node, config, ...(await loginAt(known, node)) });
   }
@@ -158,7 +158,7 @@ async function logInAtNodes(
 async function searchLeftovers(
   context: CommandContext,
   wallet: string,
-  nodes: readonly NodeAdminSession[],
+  nodes: readonly MpcNodeVaultAdminSession[],
 ): Promise<ObsoleteNodeResources[]> {
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
@@ -183,13 +183,13 @@ async function searchLeftovers(
 async function compareNode(
   context: CommandContext,
   wallet: string,
-  { node, config, session }: NodeAdminSession,
+  { node, config, session }: MpcNodeVaultAdminSession,
   check: boolean,
 ): Promise<{ readonly changes: readonly ResourceChange[]; readonly lacksParts: boolean }> {
   const { role, mount } = config;
   const folder = (await context.config())?.folder ?? context.cwd;
   const pem = role?.method === 'cert' ? await readCertificates(resolve(folder, role.certificate)) : undefined;
-  const changes = await diffResources(session, buildNodeResources(wallet, node, config, pem), context.signal);
+  const changes = await diffResources(session, buildMpcNodeVaultResources(wallet, node, config, pem), context.signal);
   const path = getAclPolicyPath(getNodePolicyName(wallet, node));
   const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
   if (check && index !== -1) {

@@ -1,12 +1,12 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { type CollectedEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { type CollectedEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
-import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/loss-tolerance.ts';
+import { assessLossTolerance, getNoRedundancyWarning, type WalletLossTolerance } from '../../shares/loss-tolerance.ts';
 import {
   type ConfiguredWallet,
-  type ResolvedWallet,
+  type WalletWithConfig,
   type NodesSharingClusters,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
@@ -22,7 +22,7 @@ export function reportWalletStatus(
   const { wallet, config } = known;
   const { lacks, faults } = gathered;
   const view = computeWalletState(wallet, gathered.statements);
-  const signs = findStoreAnomalies(wallet, gathered);
+  const signs = findKvStoreAnomalies(wallet, gathered);
   const status = computeWalletStatus(wallet, view, signs);
   const sites = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
     // Two names in quorate.yaml can be one cluster.
@@ -47,7 +47,7 @@ export function reportWalletStatus(
 }
 
 /** A node without quorate.yaml cannot know whether the wallet accepts the risk. */
-export function warnIfNoRedundancy({ output }: CommandContext, { wallet, config }: ResolvedWallet): void {
+export function warnIfNoRedundancy({ output }: CommandContext, { wallet, config }: WalletWithConfig): void {
   const warning = config === undefined || config.backup === 'none' ? undefined : getNoRedundancyWarning(wallet);
   if (warning !== undefined) output.warn(warning);
 }
@@ -96,14 +96,14 @@ function stateLines({ output: { paint } }: CommandContext, status: WalletStatus)
   ];
 }
 
-const LOSSES: Readonly<Record<LossTolerance['loss'], string>> = {
+const LOSSES: Readonly<Record<WalletLossTolerance['loss'], string>> = {
   disk: "a node's disk",
   hsm: "a node's HSM",
   cluster: 'a cluster',
   region: 'a region',
 };
 
-function survivalLines({ output: { paint } }: CommandContext, survival: readonly LossTolerance[]): string[] {
+function survivalLines({ output: { paint } }: CommandContext, survival: readonly WalletLossTolerance[]): string[] {
   if (survival.length === 0) return [];
   const words = {
     'yes': paint.good('yes    '),

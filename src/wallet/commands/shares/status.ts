@@ -3,7 +3,7 @@ import { replaceFile } from '../../../core/files/files.ts';
 import { collectEpochStatements } from '../../shares/copy-epoch-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
@@ -37,6 +37,6 @@ export const command = defineCommand({
       }
     }
     reportWalletStatus(context, known, gathered, shared);
-    return exitStatusForStoreErrors([...gathered.faults.values()]);
+    return getExitStatusForKvStoreErrors([...gathered.faults.values()]);
   },
 });

@@ -2,21 +2,21 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import { findBackups, isOnSeparateFileSystem } from '../../backup/copies.ts';
 import { listNodesWithoutBackup } from '../../shares/epoch-confirmation-checks.ts';
-import type { EpochState, Wallet } from '../../shares/epochs.ts';
+import type { ShareEpochState, Wallet } from '../../shares/epochs.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import { readVerifiedShareHeader } from '../../shares/stored-share.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
 import { verifyStoredShare } from '../../shares/confirm-and-retire-epochs.ts';
 import type { WalletFinding } from '../../shares/verify.ts';
 import { loadBackupPlan } from '../../cli/load-mpc-node.ts';
-import type { ResolvedWallet, NodeOptionValues } from '../../cli/load-wallet.ts';
+import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-wallet.ts';
 
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
 export async function verifyNodeShares(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   node: MpcNode,
-  values: NodeOptionValues,
+  values: MpcNodeOptionValues,
 ): Promise<WalletFinding[]> {
   const { absent } = node.keys.signer;
   const findings: WalletFinding[] =
@@ -48,7 +48,7 @@ export async function verifyNodeShares(
   return findings.map((one) => ({ ...one, node: node.name }));
 }
 
-async function checkShare(wallet: Wallet, node: MpcNode, current: EpochState): Promise<WalletFinding[]> {
+async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<WalletFinding[]> {
   const check = await verifyStoredShare(wallet, node, current);
   const words = {
     commitment: 'matches its commitment',
@@ -60,10 +60,10 @@ async function checkShare(wallet: Wallet, node: MpcNode, current: EpochState): P
 
 async function checkBackups(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   { name }: MpcNode,
-  current: EpochState,
-  values: NodeOptionValues,
+  current: ShareEpochState,
+  values: MpcNodeOptionValues,
 ): Promise<WalletFinding[]> {
   const { wallet } = known;
   if (wallet.backups?.has(name) !== true) return [];

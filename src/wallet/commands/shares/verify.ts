@@ -4,19 +4,19 @@ import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../co
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
 import type { Wallet } from '../../shares/epochs.ts';
-import type { NodeStoreConnection } from '../../shares/copy-epoch-statements.ts';
+import type { MpcNodeKvStoreConnection } from '../../shares/copy-epoch-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,
-  type NodeStoreContents,
+  type MpcNodeKvStoreContents,
   verifyWallet,
 } from '../../shares/verify.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
-import { runShareVerifier } from '../../cli/external-share-verifier.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { verifyShareWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import {
-  type ResolvedWallet,
+  type WalletWithConfig,
   loadConfiguredWallet,
   type NodesSharingClusters,
   formatSharedClusterWarnings,
@@ -71,10 +71,10 @@ export const command = defineCommand({
 
 function report(
   context: CommandContext,
-  known: ResolvedWallet,
+  known: WalletWithConfig,
   findings: readonly WalletFinding[],
   shared: NodesSharingClusters,
-  stores: readonly NodeStoreContents[],
+  stores: readonly MpcNodeKvStoreContents[],
 ): ExitStatus {
   context.output.result({ wallet: known.wallet.name, findings, sharedRoot: shared }, () => [
     ...findingLines(context, findings),
@@ -82,12 +82,12 @@ function report(
   ]);
   warnIfNoRedundancy(context, known);
   if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
-  return exitStatusForStoreErrors(
+  return getExitStatusForKvStoreErrors(
     stores.flatMap(({ statements }) => (statements instanceof QuorateError ? [statements] : [])),
   );
 }
 
-async function readStoreContents({ node, store, fault }: NodeStoreConnection): Promise<NodeStoreContents> {
+async function readStoreContents({ node, store, fault }: MpcNodeKvStoreConnection): Promise<MpcNodeKvStoreContents> {
   if (store === undefined) {
     const away = isQuorateError(fault) ? fault : new QuorateError('server-unreachable', 'the server is unreachable');
     return { node, statements: away, envelopes: away };
@@ -122,7 +122,7 @@ function createCommitmentChecker(
     if (publicKey !== undefined) return { publicKey, by: 'quorate' };
     if (verifier === undefined || verifier.readsShare) return { by: 'nobody' };
     try {
-      await runShareVerifier(context, verifier.program, headers);
+      await verifyShareWithExternalProgram(context, verifier.program, headers);
       return { by: 'verifier' };
     } catch (error) {
       if (isOptional && isQuorateError(error, 'program-missing')) return { by: 'nobody' };

@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { TestTokenTracker } from '../../../../src/access/doctor/test-token-cleanup.ts';
+import { TestTokenRevoker } from '../../../../src/access/doctor/test-token-cleanup.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { openClusterSession } from '../../../../src/vault/cluster/cluster-session.ts';
 import { connectPeer } from '../../../../src/vault/cluster/connect-peer.ts';
@@ -192,7 +192,7 @@ describe(`keys that are client certificates, on ${SERVER}`, () => {
     const login = await from(HOME, 'auth/cert/login', { name: 'billing' }, undefined, { cert, key: cert });
     const server = connectPeer({ name: 'a', address: peer?.address ?? '', ca: live.cluster.caFile });
     const session = openClusterSession(server.session(Secret.fromText(live.rootToken)), [server]);
-    const tokens = new TestTokenTracker(session, BigInt(`0x${found?.accessor ?? ''}`).toString());
+    const tokens = new TestTokenRevoker(session, BigInt(`0x${found?.accessor ?? ''}`).toString());
     tokens.options.onSent?.();
     expect(await tokens.end()).toBe(1);
     const accessor = at(login.body, 'auth', 'accessor');

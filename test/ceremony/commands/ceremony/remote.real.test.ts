@@ -60,13 +60,17 @@ describe('an unseal', () => {
 
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
-    const { parseCustodianReceipt, RECEIPT_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
+    const { parseCustodianReceipt, CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
       await import('../../../../src/ceremony/remote/custodian-receipt.ts');
     const { sshKeygen } = await (
       await import('../../../../src/core/programs/external-programs.ts')
     ).loadExternalPrograms(process.env);
     const { bytes } = parseCustodianReceipt(own);
-    const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes });
+    const signature = await sshKeygen.sign({
+      key: cleo.sshKeyFile,
+      namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
+      bytes,
+    });
     desk.enter(renderCustodianReceipt({ bytes, signature }));
     await desk.waitFor('in the name of Alice was signed by Cleo');
     desk.enter(own.slice(0, -40));

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findValuesForAuditHmac, recordAuditHmacs } from '../../../../src/ceremony/record/audit/audit-hmacs.ts';
+import { extractAuditHmacInput, recordAuditHmacs } from '../../../../src/ceremony/record/audit/audit-hmacs.ts';
 import type { RecordEvent, RecordLine } from '../../../../src/ceremony/record/events.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 import type { VaultResponse, PeerSession } from '../../../../src/vault/cluster/peer.ts';
@@ -76,12 +76,12 @@ describe('what audit devices write in place of a nonce', () => {
 
   it('is wanted for operations of the ceremony, not for what it found, and not for an unseal', () => {
     const [start, share] = rootToken('n1') as [RecordEvent, RecordEvent];
-    expect([start, share].map(findValuesForAuditHmac)).toEqual([{ nonce: 'n1' }, { nonce: 'n1' }]);
+    expect([start, share].map(extractAuditHmacInput)).toEqual([{ nonce: 'n1' }, { nonce: 'n1' }]);
     const given = { peer: 'p', expected: {}, actual: { started: true, nonce: 'theirs' } };
     expect(
-      findValuesForAuditHmac({ event: 'request', request: 'PUT sys/generate-root/update', ...given }),
+      extractAuditHmacInput({ event: 'request', request: 'PUT sys/generate-root/update', ...given }),
     ).toBeUndefined();
-    expect(findValuesForAuditHmac({ ...share, request: 'POST sys/unseal' } as RecordEvent)).toBeUndefined();
-    expect(findValuesForAuditHmac({ event: 'token.revoked', accessor: 'a1', proof: '' })).toEqual({ accessor: 'a1' });
+    expect(extractAuditHmacInput({ ...share, request: 'POST sys/unseal' } as RecordEvent)).toBeUndefined();
+    expect(extractAuditHmacInput({ event: 'token.revoked', accessor: 'a1', proof: '' })).toEqual({ accessor: 'a1' });
   });
 });

@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { describeRosterChanges } from '../../../../src/ceremony/commands/ceremony/joining/confirm-ceremony-overview.ts';
 import type { CeremonyInvitation } from '../../../../src/ceremony/remote/invitation.ts';
-import { describeShareUse, isOldShareRejectionTest } from '../../../../src/ceremony/remote/joining/share-consent.ts';
+import {
+  describeWhyShareIsRequested,
+  isOldShareRejectionTest,
+} from '../../../../src/ceremony/remote/joining/share-consent.ts';
 import { rosterOf } from '../../../support/desk.ts';
 import { anInvitation } from '../samples.ts';
 
@@ -31,7 +34,7 @@ describe('the consent to test the old share', () => {
 
 it('names the use of a share by the task, whatever the title says', () => {
   const step = { number: '2', id: 'drill', title: 'a harmless drill' };
-  expect(describeShareUse(anInvitation({ step, task: { give: 'root-token', nonce: 'a-nonce-1' } }))).toMatch(
+  expect(describeWhyShareIsRequested(anInvitation({ step, task: { give: 'root-token', nonce: 'a-nonce-1' } }))).toMatch(
     /root token/,
   );
 });

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/epochs.ts';
-import { createKvNodeStore } from '../../../../src/wallet/shares/kv-store.ts';
+import { createKvShareStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
 import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
 import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/signed-node-statement.ts';
@@ -18,9 +18,9 @@ import {
   shareOf,
   statementsIn,
 } from '../../../support/wallet.ts';
-import { abandonEpochOrLostShare } from '../../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../../src/wallet/shares/abandon-epoch.ts';
 import { confirmEpoch } from '../../../../src/wallet/shares/confirm-and-retire-epochs.ts';
-import { MAX_STORED_EPOCHS, stageShare } from '../../../../src/wallet/shares/stage-new-share.ts';
+import { MAX_STORED_SHARE_VERSIONS, stageShare } from '../../../../src/wallet/shares/stage-new-share.ts';
 
 const shared = sharedWallet();
 let struckWallet: StruckWallet;
@@ -77,7 +77,7 @@ describe('the stores of a wallet', () => {
     const wallet = { ...world.wallet, name: 'old-age' };
     const nodes = NODES.map((name) => ({
       ...world[name].over(),
-      store: createKvNodeStore(shared().root[name], 'mpc', wallet),
+      store: createKvShareStore(shared().root[name], 'mpc', wallet),
     }));
     const [north] = nodes;
     if (north === undefined) throw new Error('there are two');
@@ -101,11 +101,11 @@ describe('the stores of a wallet', () => {
     }
     expect(sizes.slice(2)).toEqual(sizes.slice(2).map(() => sizes[2]));
 
-    const tooMany = 10 + MAX_STORED_EPOCHS;
+    const tooMany = 10 + MAX_STORED_SHARE_VERSIONS;
     for (let epoch = 11; epoch < tooMany; epoch += 1) await put(north, epoch);
     await expect(put(north, tooMany)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    expect(await north.store.envelopes()).toHaveLength(MAX_STORED_EPOCHS);
-    await abandonEpochOrLostShare(wallet, north, 11);
+    expect(await north.store.envelopes()).toHaveLength(MAX_STORED_SHARE_VERSIONS);
+    await abandonRefreshOrLostShare(wallet, north, 11);
     await put(north, tooMany);
 
     // As many as twenty nodes leave, more than a request may have texts.

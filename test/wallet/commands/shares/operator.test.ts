@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/operator-vault-sessions.ts';
-import type { ResolvedWallet } from '../../../../src/wallet/cli/load-wallet.ts';
+import type { WalletWithConfig } from '../../../../src/wallet/cli/load-wallet.ts';
 import type { CommandContext } from '../../../../src/cli/command-context.ts';
 
 /** A wallet whose nodes keep their shares on these clusters. */
-const walletOn = (...clusters: readonly string[]): ResolvedWallet => ({
+const walletOn = (...clusters: readonly string[]): WalletWithConfig => ({
   wallet: { name: 'treasury', threshold: 2, nodes: new Map() },
   places: new Map(clusters.map((cluster, at) => [`node-${at}`, { choice: { cluster }, mount: 'mpc' }])),
   tlsRoots: new Map(),

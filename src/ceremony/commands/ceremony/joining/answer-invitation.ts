@@ -18,24 +18,24 @@ import { verifyKeyOperationMatchesScript } from '../../../remote/joining/verify-
 import {
   verifyClusterMatchesInvitation,
   resolveInvitationNamespace,
-  type InvitationWithLocalCluster,
+  type InvitationWithCustodianClusterConfig,
 } from '../../../remote/joining/verify-cluster.ts';
 import { type CustodianReceiptBody, serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 import type { Share } from '../../../shares/share.ts';
 import { decryptIssuedShare } from '../../custodian/decrypt-issued-share.ts';
 import {
   resolveCeremonyClusterOrNamespace,
-  assertScriptNamespaceMatches,
-  assertNamespaceSealReadable,
+  assertCeremonyScriptNamespaceMatches,
+  assertNamespaceSealStatusReadable,
 } from '../resolve-cluster-or-namespace.ts';
 import type { CustodianAuthenticator } from './custodian-auth.ts';
 import type { RequestedShare } from './read-share.ts';
-import { chooseReceiptSigningKey, listInvitedCustodians, type JoiningCustodian } from './identify-custodian.ts';
+import { chooseReceiptSigningKey, listInvitedCustodians, type CustodianJoiningCeremony } from './identify-custodian.ts';
 
 /** The parts of a `ceremony join` that are the same for every invitation. */
 export interface CeremonyJoinContext {
   readonly context: CommandContext;
-  readonly participant: JoiningCustodian;
+  readonly participant: CustodianJoiningCeremony;
   readonly loaded: LoadedCeremonyScript;
   /** From the custodian's own quorate.yaml. */
   readonly cluster: ConnectedCluster;
@@ -45,7 +45,7 @@ export interface CeremonyJoinContext {
 interface StepOptions {
   readonly journal: CustodianReceiptJournal;
   /** Called after the servers were checked and before the share is read. It throws to refuse. */
-  readonly review?: (joining: InvitationWithLocalCluster, serverState: readonly string[]) => Promise<void>;
+  readonly review?: (joining: InvitationWithCustodianClusterConfig, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: RequestedShare) => Promise<Share>;
   /** Called with the share in hand, right before it is sent. It throws if the share is no longer needed. */
@@ -73,12 +73,12 @@ export async function answerCeremonyInvitation(
   const { signal } = context;
   const known = (cluster.config?.namespaces ?? []).map(({ path }) => path);
   const namespace = resolveInvitationNamespace(invitation, loaded, known);
-  assertScriptNamespaceMatches(cluster, namespace);
+  assertCeremonyScriptNamespaceMatches(cluster, namespace);
   const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, (peer) =>
     login.login(peer, invitation),
   );
   const custodian = participant.name;
-  const joining: InvitationWithLocalCluster = {
+  const joining: InvitationWithCustodianClusterConfig = {
     invitation,
     loaded,
     custodian,
@@ -99,7 +99,7 @@ export async function answerCeremonyInvitation(
   const before = await journal.read();
   if (before.kind === 'done') return before;
   if (before.kind === 'answered') return sign(before.body);
-  await assertNamespaceSealReadable(place, signal);
+  await assertNamespaceSealStatusReadable(place, signal);
   const surveys = await verifyClusterMatchesInvitation(joining);
   const serverState = before.kind === 'sending' ? [] : await verifyKeyOperationMatchesScript(joining, surveys);
   await options.review?.(joining, serverState);
@@ -137,8 +137,8 @@ export async function answerCeremonyInvitation(
 
 /** The share is stored before the proof exists: with the last proof, the ceremony can put it into effect. */
 async function proveShare(
-  { keys, home, name: holder }: JoiningCustodian,
-  joining: InvitationWithLocalCluster,
+  { keys, home, name: holder }: CustodianJoiningCeremony,
+  joining: InvitationWithCustodianClusterConfig,
   ciphertext: string,
   { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
 ): Promise<CustodianReceiptBody> {

@@ -4,11 +4,11 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
-import { listScriptCustodians } from '../../../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../../../engine/load-script.ts';
 import {
   type CeremonyInvitation,
   deriveVerificationWords,
-  hashInvitationSessionFields,
+  hashFieldsSharedAcrossInvitations,
 } from '../../../remote/invitation.ts';
 import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/share-consent.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/exchange-folder.ts';
@@ -23,7 +23,7 @@ const ANSWERS = ['yes', 'no', 'script'];
  * Shows the ceremony on one screen and has the custodian compare the words. A custodian who rejoins is not asked again.
  * @throws QuorateError `cancelled`.
  */
-export async function confirmCeremonySession(
+export async function showAndConfirmCeremonyOverview(
   setting: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
@@ -32,7 +32,7 @@ export async function confirmCeremonySession(
   const { output, prompts } = context;
   const folder = resolveCustodianReceiptFolder(participant, invitation);
   const file = join(folder, 'confirmed');
-  const digest = `${hashInvitationSessionFields(invitation)}\n`;
+  const digest = `${hashFieldsSharedAcrossInvitations(invitation)}\n`;
   const reviewed = await findReviewedScript(context, invitation.script);
   const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
   // A plan cannot be summarised: any line of it may be the one that matters.
@@ -79,7 +79,7 @@ function showOverview(
   row('you', `${participant.name}${administrator === undefined ? '' : `, invited by ${administrator}`}`);
   const peers = formatNameList(cluster.peers.map(({ name }) => name));
   row('cluster', `${cluster.name}${namespace === undefined ? '' : `/${namespace}`}: ${peers}, from your quorate.yaml`);
-  const custodians = listScriptCustodians(script);
+  const custodians = listCeremonyScriptCustodians(script);
   if (custodians.length > 0) {
     const { threshold } = script as { readonly threshold?: number };
     row(
@@ -105,7 +105,7 @@ function showWords(output: CommandContext['output'], invitation: CeremonyInvitat
 /** Lists how the new shares differ from the custodian's own roster. A swapped key would hand a share to an attacker. */
 export function describeRosterChanges(script: object, roster: Roster | undefined): readonly string[] {
   if (roster === undefined) return [];
-  const custodians = listScriptCustodians(script);
+  const custodians = listCeremonyScriptCustodians(script);
   const { threshold } = script as { readonly threshold?: number };
   const added = custodians.filter(({ name }) => findRosterEntryByCustodian(roster, name) === undefined);
   const rekeyed = custodians.filter(({ name, pgp }) => {

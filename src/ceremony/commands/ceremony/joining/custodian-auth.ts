@@ -10,8 +10,8 @@ import {
   unwrapCustodianTokenFile,
   parseUnwrappedCustodianToken,
 } from '../../../remote/joining/unwrap-custodian-token.ts';
-import { getCustodianTaskPurpose } from '../../../remote/custodian-task.ts';
-import type { JoiningCustodian } from './identify-custodian.ts';
+import { getRequestedKeyOperationKind } from '../../../remote/custodian-task.ts';
+import type { CustodianJoiningCeremony } from './identify-custodian.ts';
 
 /** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */
 const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing']);
@@ -22,13 +22,18 @@ const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing
  */
 export class CustodianAuthenticator {
   readonly #context: CommandContext;
-  readonly #participant: JoiningCustodian;
+  readonly #participant: CustodianJoiningCeremony;
   readonly #ticketFile: string | undefined;
   readonly #own: CeremonyAdminSession;
   /** By ticket file or ciphertext. */
   readonly #tokens = new Map<string, Promise<Secret>>();
 
-  constructor(context: CommandContext, cluster: ConnectedCluster, participant: JoiningCustodian, ticketFile?: string) {
+  constructor(
+    context: CommandContext,
+    cluster: ConnectedCluster,
+    participant: CustodianJoiningCeremony,
+    ticketFile?: string,
+  ) {
     this.#context = context;
     this.#participant = participant;
     this.#ticketFile = ticketFile;
@@ -42,7 +47,7 @@ export class CustodianAuthenticator {
       own: false,
       session: peer.session(token),
     });
-    const purpose = getCustodianTaskPurpose(invitation.task);
+    const purpose = getRequestedKeyOperationKind(invitation.task);
     if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, this.#context.signal)))
       return withToken();
     const file = this.#ticketFile;

@@ -13,9 +13,9 @@ import type { CustodianMessageChannels } from '../../../remote/joining/message-c
 import { isCustodianInvited } from '../../../remote/joining/share-consent.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
-import { buildFinalStatusAcknowledgement, CeremonyKvMailbox } from '../../../remote/kv-mailbox.ts';
-import { formatReceiptPeerResponses } from '../../../remote/custodian-receipt.ts';
-import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
+import { buildCeremonyEndAcknowledgement, CeremonyKvMailbox } from '../../../remote/kv-mailbox.ts';
+import { formatPeerResponsesToSubmittedShare } from '../../../remote/custodian-receipt.ts';
+import { isCeremonyEndMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
 import { ROSTER_FILE } from '../../../roster/save.ts';
 import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
@@ -102,7 +102,7 @@ export class CeremonyJoinSession {
         const next = inbox.successor(this.#first);
         if (next !== undefined) return { kind: 'resumed', next };
         const status = inbox.status(this.#first);
-        if (status !== undefined && isFinalStatusMessage(status)) return await this.#finish(status);
+        if (status !== undefined && isCeremonyEndMessage(status)) return await this.#finish(status);
         const invitation = inbox.latest(this.#first);
         if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
@@ -159,7 +159,7 @@ export class CeremonyJoinSession {
       });
       if (receipt.body.give === 'proof')
         this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
-      else for (const line of formatReceiptPeerResponses(receipt.body)) this.#say(line);
+      else for (const line of formatPeerResponsesToSubmittedShare(receipt.body)) this.#say(line);
       await this.#delivery.start(invitation, journal.file, receipt.line);
       return 'done';
     } catch (error) {
@@ -254,7 +254,7 @@ export class CeremonyJoinSession {
     const { context, participant } = this.#setting;
     const { home, name } = participant;
     if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
-    await this.#channels.mailbox?.submit(buildFinalStatusAcknowledgement(session.key, name));
+    await this.#channels.mailbox?.submit(buildCeremonyEndAcknowledgement(session.key, name));
     if (state === 'stopped') {
       throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',

@@ -4,12 +4,12 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
 import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
-import { hashCustodianReceiptLine } from '../../../remote/custodian-receipt.ts';
+import { hashEncodedCustodianReceipt } from '../../../remote/custodian-receipt.ts';
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
 import {
-  MAX_SUBMISSION_TURN_WAIT_MS,
-  SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
-  buildShareSubmissionTurnRequest,
+  MAX_SHARE_QUEUE_WAIT_MS,
+  SHARE_QUEUE_REQUEST_FILE_SUFFIX,
+  buildRequestToJoinShareQueue,
 } from '../../../remote/share-submission-queue.ts';
 import type { CeremonyJoinContext } from './answer-invitation.ts';
 
@@ -42,10 +42,9 @@ export class CustodianReceiptDelivery {
   async waitForTurn(invitation: SignedCeremonyInvitation): Promise<void> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
-    const line = buildShareSubmissionTurnRequest(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${SUBMISSION_TURN_REQUEST_FILE_SUFFIX}`, line)))
-      return;
-    const deadline = Date.now() + MAX_SUBMISSION_TURN_WAIT_MS;
+    const line = buildRequestToJoinShareQueue(invitation, participant.name);
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${SHARE_QUEUE_REQUEST_FILE_SUFFIX}`, line))) return;
+    const deadline = Date.now() + MAX_SHARE_QUEUE_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
         await sleep(POLL_INTERVAL_MS, undefined, { signal: context.signal }).catch(() => {
@@ -76,7 +75,9 @@ export class CustodianReceiptDelivery {
     if (outgoing === undefined || outgoing.isSettled) return;
     const { invitation, file, line } = outgoing;
     const { inbox } = this.#channels;
-    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === hashCustodianReceiptLine(line));
+    const refusal = inbox
+      .status(invitation)
+      ?.refused.find(({ digest }) => digest === hashEncodedCustodianReceipt(line));
     outgoing.isSettled = true;
     if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');

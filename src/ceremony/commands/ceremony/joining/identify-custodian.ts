@@ -1,19 +1,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CommandContext } from '../../../../cli/command-context.ts';
-import { withSigningPrompts } from '../../../../cli/terminal/passphrase-prompts.ts';
+import { withSshPassphrasePrompts } from '../../../../cli/terminal/passphrase-prompts.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import type { GpgCli } from '../../../../core/programs/gpg.ts';
 import { resolveCustodianHome } from '../../../custodian/home-folder.ts';
-import { listScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-script.ts';
+import { listCeremonyScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-script.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
 import {
   type CustodianReceiptJournal,
   createCustodianReceiptJournal,
   buildCustodianReceiptFileName,
 } from '../../../remote/joining/custodian-receipt-journal.ts';
-import { RECEIPT_SIGNATURE_NAMESPACE } from '../../../remote/custodian-receipt.ts';
+import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../remote/custodian-receipt.ts';
 import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
 
 /** An SSH key that signs receipts. */
@@ -25,7 +25,7 @@ export interface CustodianReceiptSigningKey {
 }
 
 /** The custodian who runs `ceremony join`. */
-export interface JoiningCustodian {
+export interface CustodianJoiningCeremony {
   readonly name: string;
   /** The folder with the custodian's keys and shares. */
   readonly home: string;
@@ -47,12 +47,13 @@ export async function identifyCustodian(
   keys: CustodianKeys,
   { as, key }: Identification,
   { invitation, loaded }: { readonly invitation: CeremonyInvitation; readonly loaded: LoadedCeremonyScript },
-): Promise<JoiningCustodian> {
+): Promise<CustodianJoiningCeremony> {
   const { gpg } = await context.programs();
   const { identity } = keys;
   const signingKeys: CustodianReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
   if (identity !== undefined) {
-    const sign = (bytes: Uint8Array): Promise<Uint8Array> => keys.sign(RECEIPT_SIGNATURE_NAMESPACE, bytes);
+    const sign = (bytes: Uint8Array): Promise<Uint8Array> =>
+      keys.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes);
     signingKeys.push({ label: 'your custodian key', fingerprint: identity.ssh, sign });
   }
   const listed = listInvitedCustodians(invitation, loaded).find(({ ssh }) =>
@@ -69,7 +70,7 @@ export async function identifyCustodian(
 }
 
 async function loadSshSigningKey(context: CommandContext, key: string): Promise<CustodianReceiptSigningKey> {
-  const sshKeygen = withSigningPrompts(context, (await context.programs()).sshKeygen, { object: 'your receipt' });
+  const sshKeygen = withSshPassphrasePrompts(context, (await context.programs()).sshKeygen, { object: 'your receipt' });
   const { signal, prompts } = context;
   return {
     label: key,
@@ -77,7 +78,7 @@ async function loadSshSigningKey(context: CommandContext, key: string): Promise<
     sign(bytes) {
       // ssh-keygen may ask for the key's passphrase.
       prompts.quiet(false);
-      return sshKeygen.sign({ key, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes, signal });
+      return sshKeygen.sign({ key, namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes, signal });
     },
   };
 }
@@ -89,13 +90,13 @@ export function listInvitedCustodians(
 ): readonly { readonly name: string; readonly ssh: string | undefined }[] {
   return [
     ...(roster?.shares ?? []).map(({ holder, ssh }) => ({ name: holder, ssh })),
-    ...listScriptCustodians(script).map(({ name, ssh }) => ({ name, ssh: ssh?.fingerprint })),
+    ...listCeremonyScriptCustodians(script).map(({ name, ssh }) => ({ name, ssh: ssh?.fingerprint })),
   ];
 }
 
 /** To be called before a share is given, because a receipt by another key is refused. @throws QuorateError `key-unusable`. */
 export function chooseReceiptSigningKey(
-  { name, signingKeys }: JoiningCustodian,
+  { name, signingKeys }: CustodianJoiningCeremony,
   listed: string | undefined,
 ): CustodianReceiptSigningKey {
   const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
@@ -110,8 +111,10 @@ export function chooseReceiptSigningKey(
 }
 
 /** Returns the folder in which an open `join` keeps the receipts of one ceremony. */
-export const resolveCustodianReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: CeremonyInvitation): string =>
-  join(home, 'ceremonies', ceremony);
+export const resolveCustodianReceiptFolder = (
+  { home }: CustodianJoiningCeremony,
+  { ceremony }: CeremonyInvitation,
+): string => join(home, 'ceremonies', ceremony);
 
 /**
  * Opens the journal of one invitation. A journal that either form of `join` has begun is continued by the other,
@@ -119,7 +122,7 @@ export const resolveCustodianReceiptFolder = ({ home }: JoiningCustodian, { cere
  */
 export async function openCustodianReceiptJournal(
   { cwd }: Pick<CommandContext, 'cwd'>,
-  participant: JoiningCustodian,
+  participant: CustodianJoiningCeremony,
   invitation: CeremonyInvitation,
   preferred: 'here' | 'home',
 ): Promise<CustodianReceiptJournal> {

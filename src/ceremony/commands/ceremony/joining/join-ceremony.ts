@@ -13,7 +13,7 @@ import { revokeCeremonyToken } from '../runner.ts';
 import { loadRosters, formatClusterOrNamespaceName } from '../resolve-cluster-or-namespace.ts';
 import { CustodianAuthenticator } from './custodian-auth.ts';
 import { joinSingleCeremonyStep, type SingleCeremonyStepOptions } from './join-single-step.ts';
-import { confirmCeremonySession } from './confirm-ceremony-overview.ts';
+import { showAndConfirmCeremonyOverview } from './confirm-ceremony-overview.ts';
 import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
 import { CeremonyJoinSession } from './custodian-session.ts';
 import type { CeremonyJoinContext } from './answer-invitation.ts';
@@ -91,7 +91,7 @@ async function joinSession(
     const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
     assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
     context.prompts.quiet(true);
-    await confirmCeremonySession(setting, invitation, ownRoster);
+    await showAndConfirmCeremonyOverview(setting, invitation, ownRoster);
     channels.mailbox = undefined;
     const end = await new CeremonyJoinSession(setting, invitation, {
       channels,

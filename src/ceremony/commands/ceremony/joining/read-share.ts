@@ -9,7 +9,7 @@ import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
 import { type Roster, countShares } from '../../../roster/schema.ts';
 import { parseShare, type Share } from '../../../shares/share.ts';
 import { readShareFromPromptedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
-import type { JoiningCustodian } from './identify-custodian.ts';
+import type { CustodianJoiningCeremony } from './identify-custodian.ts';
 
 /** The errors that asking again does not fix. */
 const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
@@ -26,12 +26,12 @@ export interface RequestedShare {
 /** Finds the custodian's share: in the share store, in the file that they named, or by asking. */
 export class CustodianShareReader {
   readonly #context: CommandContext;
-  readonly #participant: JoiningCustodian;
+  readonly #participant: CustodianJoiningCeremony;
   readonly #source: ShareSource | undefined;
   /** Shares that were typed or read from a file, by fingerprint. A rotation wants the old share twice. */
   readonly #entered = new Map<string, Secret>();
 
-  constructor(context: CommandContext, participant: JoiningCustodian, source?: ShareSource) {
+  constructor(context: CommandContext, participant: CustodianJoiningCeremony, source?: ShareSource) {
     this.#context = context;
     this.#participant = participant;
     this.#source = source;

@@ -3,8 +3,8 @@ import { printIndented } from '../../../../cli/terminal/print-indented.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
 import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
 import {
-  describeShareUse,
-  findOldShareForRejectionTest,
+  describeWhyShareIsRequested,
+  findOldShareFingerprintToTest,
   isOldShareRejectionTest,
 } from '../../../remote/joining/share-consent.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
@@ -35,7 +35,7 @@ export class ShareConsentPrompt {
   async ask(invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
     const { loaded, participant } = this.#setting;
     const { name, keys } = participant;
-    const use = describeShareUse(invitation);
+    const use = describeWhyShareIsRequested(invitation);
     if (use === undefined) {
       this.#say('Your share is decrypted and checked on this machine. It is not sent.');
       return 'yes';
@@ -46,7 +46,7 @@ export class ShareConsentPrompt {
       this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
       return 'yes';
     }
-    const oldShare = findOldShareForRejectionTest(invitation, loaded, this.#ownRoster, name);
+    const oldShare = findOldShareFingerprintToTest(invitation, loaded, this.#ownRoster, name);
     this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
     if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
     let decision: ShareConsentDecision = 'yes';

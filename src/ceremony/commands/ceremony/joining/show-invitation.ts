@@ -2,9 +2,9 @@ import {
   type CeremonyInvitation,
   deriveVerificationWords,
   matchesVerificationWords,
-  hashInvitationScript,
+  hashCeremonyScriptInInvitation,
 } from '../../../remote/invitation.ts';
-import type { InvitationWithLocalCluster } from '../../../remote/joining/verify-cluster.ts';
+import type { InvitationWithCustodianClusterConfig } from '../../../remote/joining/verify-cluster.ts';
 import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapLines } from '../../../../core/text-layout.ts';
@@ -12,7 +12,7 @@ import { wrapLines } from '../../../../core/text-layout.ts';
 /** What the custodian compares before they are asked for anything. */
 export function showCeremonyInvitation(
   output: CommandContext['output'],
-  { invitation, loaded, cluster, custodian }: InvitationWithLocalCluster,
+  { invitation, loaded, cluster, custodian }: InvitationWithCustodianClusterConfig,
   seen: readonly string[],
 ): void {
   const { paint } = output;
@@ -31,7 +31,7 @@ export function showCeremonyInvitation(
   row('ceremony', invitation.ceremony);
   row('invited', `${custodian}${invitation.administrator === undefined ? '' : `, by ${invitation.administrator}`}`);
   row('cluster', `${invitation.clusterId ?? 'ID unknown while sealed'}, ${cluster.peers.length} peers`);
-  row('script', hashInvitationScript(invitation));
+  row('script', hashCeremonyScriptInInvitation(invitation));
   showCeremonyScript(output, invitation.script);
   for (const [index, { id, title }] of kind.steps(script, new Map()).entries()) {
     row(id === step.id ? 'now      ->' : index === 0 ? 'steps' : '', `${index + 1} ${id}: ${title}`);

@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../../cli/command-context.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
 import type { CustodianReceiptJournal } from '../../../remote/joining/custodian-receipt-journal.ts';
-import { formatReceiptPeerResponses, type CustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
+import { formatPeerResponsesToSubmittedShare, type CustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 
 /** Prints a receipt for the custodian to hand over. */
 export function showCustodianReceipt(
@@ -14,7 +14,7 @@ export function showCustodianReceipt(
   const file = formatRelativePath(context.cwd, journal.file);
   context.output.result({ ceremony, step, custodian, said, receipt: file, line }, () => [
     '',
-    ...formatReceiptPeerResponses(body).map((text) => `  ${text}`),
+    ...formatPeerResponsesToSubmittedShare(body).map((text) => `  ${text}`),
     '',
     `Send this receipt to the administrator, as the file ${file}`,
     `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the MPC node can decrypt your part of the passphrase.'}`,

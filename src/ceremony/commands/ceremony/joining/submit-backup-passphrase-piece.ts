@@ -15,7 +15,7 @@ import {
 import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../../../wallet/backup/passphrase-pieces.ts';
 import { loadConfiguredWallet } from '../../../../wallet/cli/load-wallet.ts';
 import { sha256 } from '../../../../wallet/shares/envelope.ts';
-import type { RestoreShareScript } from '../../../kinds/restore-share/script.ts';
+import type { RestoreMpcShareScript } from '../../../kinds/restore-share/script.ts';
 import type { LoadedCeremonyScript } from '../../../engine/load-script.ts';
 import { type CeremonyInvitation, deriveVerificationWords } from '../../../remote/invitation.ts';
 import { buildShareSubmissionReceipt } from '../../../remote/joining/build-custodian-receipt.ts';
@@ -27,7 +27,7 @@ import { serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt
 import type { CustodianTask } from '../../../remote/custodian-task.ts';
 import { readShareSource } from '../../../cli/share-sources.ts';
 import type { SingleCeremonyStepOptions } from './join-single-step.ts';
-import type { JoiningCustodian } from './identify-custodian.ts';
+import type { CustodianJoiningCeremony } from './identify-custodian.ts';
 import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords } from './show-invitation.ts';
 
@@ -35,7 +35,7 @@ type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
 interface RestoreJoinOptions extends SingleCeremonyStepOptions {
   readonly invitation: CeremonyInvitation;
-  readonly participant: JoiningCustodian;
+  readonly participant: CustodianJoiningCeremony;
 }
 
 /**
@@ -51,7 +51,7 @@ export async function joinShareRestoreCeremony(
   const { invitation, participant } = options;
   const signed = parseBackupManifest(task.manifest.text, task.manifest.signature);
   const { header } = signed.manifest;
-  const script = loaded.script as Partial<RestoreShareScript>;
+  const script = loaded.script as Partial<RestoreMpcShareScript>;
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
     throw new QuorateError(
       'invitation-invalid',
@@ -126,7 +126,7 @@ async function readPiece(
 function showRequest(
   { output }: CommandContext,
   invitation: CeremonyInvitation,
-  script: Partial<RestoreShareScript>,
+  script: Partial<RestoreMpcShareScript>,
   { manifest }: SignedBackupManifest,
 ): void {
   const { wallet, node, epoch } = manifest.header;
