@@ -4,12 +4,12 @@ import type { PeerSession } from '../vault/cluster/peer.ts';
 import { applyResourceChanges } from '../vault/setup/apply.ts';
 import { type ResourceChange, diffResource, diffResources } from '../vault/setup/diff.ts';
 import type { VaultResource } from '../vault/setup/resource.ts';
-import { readDefaultIssuer } from './engines/issuers.ts';
+import { readDefaultIssuer } from './engines/pki-issuers.ts';
 import {
   buildCertAuthResources,
   type CertAuthRoleWithPkiIssuer,
   listCertAuthRolesWithPkiIssuer,
-} from './auth-role-resources.ts';
+} from './build-auth-roles-and-policies.ts';
 import type { AccessSetupFile } from './setup-file-schema.ts';
 
 interface Options {

@@ -10,8 +10,8 @@ import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { NEWLY_ISSUED_API_KEY_FLAGS } from './idempotent-secret-id.ts';
 import type { ApiKey, IssuedApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
-import { CERTIFICATE_URN_PREFIX } from './auth-role-resources.ts';
-import type { RoleApiKeyClient } from './access-key-manager.ts';
+import { CERTIFICATE_URN_PREFIX } from './build-auth-roles-and-policies.ts';
+import type { RoleApiKeyClient } from './api-key-client-interface.ts';
 
 /*
  * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.

@@ -9,7 +9,7 @@ import {
   findObsoleteTransitTokenRoles,
   findUnmanagedEngine,
 } from './engines/unmanaged-and-obsolete-engines.ts';
-import { apiKeyAdminPolicyName, listRolesWithApiKeys, rolePolicyName } from './auth-role-resources.ts';
+import { apiKeyAdminPolicyName, listRolesWithApiKeys, rolePolicyName } from './build-auth-roles-and-policies.ts';
 import { type AccessSetupFile, listAuthRolePaths } from './setup-file-schema.ts';
 
 const policiesOf = (login: ResponseFields): readonly string[] =>

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AuthSettings } from '../config/auth-methods.ts';
 import type { Config, CeremonyPolicy } from '../config/config.ts';
-import type { ConfigDraft } from './connect-cluster/config-draft.ts';
+import type { ConfigDraft } from './connect-cluster/draft-quorate-yaml.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
 import type { ChildJob, ChildJobOptions } from '../core/programs/child-job.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
@@ -188,7 +188,7 @@ export async function createContext(
     config: () => (config ??= readConfig(cwd, options.config, output)),
     unwritten: async () => {
       config = undefined;
-      return (await import('./connect-cluster/config-draft.ts')).createConfigDraft(
+      return (await import('./connect-cluster/draft-quorate-yaml.ts')).createConfigDraft(
         env,
         cwd,
         options.config,

@@ -2,13 +2,13 @@ import { CommanderError } from 'commander';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { type Command, COMMON_OPTIONS, type CommandTableEntry, type ParsedArguments } from './command.ts';
 import { buildCommanderProgram } from './command-line/commander-program.ts';
-import { waitForPipedSecretInputs } from './command-line/secret-pipes.ts';
+import { waitForPipedSecretInputs } from './command-line/wait-for-piped-secrets.ts';
 import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-arguments.ts';
 import { createContext, type ProcessIo } from './command-context.ts';
-import { version } from '../core/build.ts';
+import { version } from '../core/package-info.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { OutputFormat } from './terminal/terminal.ts';
-import { resetVaultOrBaoDetection } from '../vault/cluster/cli-name.ts';
+import { resetVaultOrBaoDetection } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */

@@ -15,7 +15,7 @@ import {
 } from '../vault/cluster/environment-variables.ts';
 import type { PeerSettings, PodSettings } from '../vault/cluster/peer-settings.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
-import { getVaultEnvVariableName } from '../vault/cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 
 /** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
 export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {

@@ -1,4 +1,4 @@
-import type { Finding } from '../core/finding.ts';
+import type { Finding } from '../core/diagnostic-finding.ts';
 import { wrapWithHangingIndent, wrapLines } from '../core/text-layout.ts';
 import type { TextColours } from './terminal/terminal.ts';
 

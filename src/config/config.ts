@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { edgeProxySchema } from './edge.ts';
+import { edgeProxySchema } from './haproxy-edge-proxy.ts';
 import { kubernetesSchema, tlsServerNameSchema } from './kubernetes.ts';
 import { authSchema, filePathSchema, resolveAuthFilePaths } from './auth-methods.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readTextFile } from '../core/files/files.ts';
 import { parseYamlDocument } from '../core/documents/yaml.ts';
-import { auditWatchSchema, resolveAuditWatchFilePaths } from './watch.ts';
+import { auditWatchSchema, resolveAuditWatchFilePaths } from './audit-watch.ts';
 import { hasUniqueMpcNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 
 /** The name that is looked for in the working folder when no `--config` is given. */

@@ -14,7 +14,7 @@ import { type LeaseRenewalErrorMapper, type Lease, lookUpLease, renewLease } fro
 import type { LeasedSecretSource } from './leased-secret.ts';
 import type { AutoRenewedToken } from './login.ts';
 import type { CredentialProviderContext } from './credential-provider-context.ts';
-import { TokenOrLeaseRenewer } from './renewer.ts';
+import { TokenOrLeaseRenewer } from './token-and-lease-renewer.ts';
 import {
   awaitLeaseRevoked,
   describeRevocation,

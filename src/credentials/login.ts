@@ -8,7 +8,7 @@ import {
   type VaultTokenSession,
   tryRevokeOwnToken,
 } from '../vault/auth/token-lifecycle.ts';
-import { TokenOrLeaseRenewer } from './renewer.ts';
+import { TokenOrLeaseRenewer } from './token-and-lease-renewer.ts';
 
 /** Jobs that end sooner need no renewal. */
 const FIRST_RENEWAL_MS = 1_000;

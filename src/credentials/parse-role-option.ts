@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { VARIABLE_NAME_PATTERN } from './secret-selector.ts';
+import { VARIABLE_NAME_PATTERN } from './parse-secret-references.ts';
 
 /** A role of a secrets engine, and what is asked of it. */
 export interface SecretsEngineRoleRequest {

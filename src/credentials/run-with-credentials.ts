@@ -5,7 +5,7 @@ import { type OrphanGuard, startOrphanGuard } from '../core/programs/kill-orphan
 import { systemClock } from '../core/retry.ts';
 import type { JobCredential, CredentialProvider } from './credential.ts';
 import { CredentialExpiryMonitor, MIN_KILL_DELAY_MS } from './expiry-monitor.ts';
-import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './supervised-program.ts';
+import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './child-process-supervisor.ts';
 import {
   listFailedRevocations,
   type CredentialReplacementPolicy,

@@ -1,10 +1,10 @@
-import type { DatabaseAddress } from './drivers/database.ts';
+import type { DatabaseAddress } from './drivers/driver-interface.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import { isDatabaseAuthFailure } from './classify-errors.ts';
 import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { getVaultCliName } from '../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { isEngineNotMounted, engineNotMountedError } from './diagnose-credential-failure.ts';
 import { readConnectionCa, type DiscoveredDatabaseAddress, parseConnectionSettings } from './database-address.ts';
 

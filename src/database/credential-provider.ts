@@ -9,17 +9,17 @@ import type {
 } from '../credentials/credential.ts';
 import { createLeaseIssuer } from '../credentials/lease-issuer.ts';
 import type { CredentialProviderContext } from '../credentials/credential-provider-context.ts';
-import type { DatabaseAddress } from './drivers/database.ts';
+import type { DatabaseAddress } from './drivers/driver-interface.ts';
 import { databaseIdempotencyKey, createDatabaseLeasedSecretSource } from './idempotency.ts';
 import { type DatabaseCredential, explainDatabaseRenewalError, issueDatabaseCredential } from './lease.ts';
-import { listConflictingDatabaseVariables } from './output/environment.ts';
+import { listConflictingDatabaseVariables } from './output/conflicting-client-settings.ts';
 import {
   type CredentialFields,
   toCredentialFields,
   type EnvVariableToFieldMap,
   listValuesToMask,
   buildCredentialVariables,
-} from './output/fields.ts';
+} from './output/credential-fields.ts';
 import type { CredentialFileKind, CredentialFolder } from './output/credential-files.ts';
 import {
   buildDatabaseLeaseReport,
@@ -150,7 +150,7 @@ async function prepareDelivery(
 async function assertProvable(place: DatabaseLoginTarget | undefined, credential: DatabaseCredential): Promise<void> {
   if (place === undefined)
     throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
-  const { openAndTestDatabaseSession } = await import('./verify-revoked.ts');
+  const { openAndTestDatabaseSession } = await import('./verify-user-revoked.ts');
   try {
     await (await openAndTestDatabaseSession(await place.databases(), place.target, credential)).close();
   } catch (error) {

@@ -5,7 +5,7 @@ import {
   type DatabaseEngine,
   DEFAULT_DATABASE_PORTS,
   type DatabaseTlsMode,
-} from './drivers/database.ts';
+} from './drivers/driver-interface.ts';
 import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { diagnoseDatabaseRoleNotGranted, diagnoseMissingRole } from './diagnose-credential-failure.ts';

@@ -4,7 +4,7 @@ import { isInvalidTokenResponse } from '../vault/responses/errors.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import type { VaultSession } from './vault-session.ts';
 import { getListKeys, getResponseData } from '../vault/responses/parse.ts';
-import { getVaultCliName } from '../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 
 /**
  * Why the server gave no credential, where its own words do not say it: the mount is another engine's, no policy of the

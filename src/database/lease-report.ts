@@ -4,10 +4,10 @@ import type { ActiveLease } from '../credentials/active-lease.ts';
 import type { RevocationResult } from '../credentials/credential.ts';
 import type { ConfirmedLeaseRevocation } from '../credentials/revoke.ts';
 import type { CredentialRevocationReport } from '../credentials/replaceable-credential.ts';
-import { createIdentifierQuoter } from './drivers/database.ts';
+import { createIdentifierQuoter } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
 import type { UnrevokedDatabaseUser, DatabaseUserRevocation } from './revoke.ts';
-import type { DatabaseRevocationCheck } from './verify-revoked.ts';
+import type { DatabaseRevocationCheck } from './verify-user-revoked.ts';
 
 /** What happened to one job's credential. Nothing in it is secret. */
 export interface DatabaseLeaseReport {

@@ -1,4 +1,4 @@
-import type { DatabaseSession } from './drivers/database.ts';
+import type { DatabaseSession } from './drivers/driver-interface.ts';
 
 interface Privilege {
   readonly resource: {

@@ -1,4 +1,4 @@
-import type { DatabaseSession } from './drivers/database.ts';
+import type { DatabaseSession } from './drivers/driver-interface.ts';
 
 /**
  * In SQL, the session's own account as `grantee` in information_schema has it: whoever may read everything sees the

@@ -15,7 +15,7 @@ import {
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
   buildBootTlsArguments,
-} from './node-environment.ts';
+} from './mpc-node-environment-variables.ts';
 
 export interface KubernetesOptions extends NodeNetworkOptions {
   /** An image that holds quorate and the node's program. */

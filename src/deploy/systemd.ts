@@ -3,7 +3,7 @@ import {
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
   buildBootTlsArguments,
-} from './node-environment.ts';
+} from './mpc-node-environment-variables.ts';
 
 interface UnitOptions {
   /** The absolute path of quorate. */

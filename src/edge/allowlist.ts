@@ -1,4 +1,4 @@
-import type { EdgeProxyTopology } from './topology.ts';
+import type { EdgeProxyTopology } from './proxy-topology.ts';
 
 /** The API paths that the `clients` frontend forwards. A star at the end of a path matches anything. */
 export interface ProxyPathAllowlist {

@@ -5,7 +5,7 @@ import {
   formatHostPort,
   type PeerHaproxyFrontend,
   HAPROXY_INIT_STATE_DOWN_LINES,
-} from './topology.ts';
+} from './proxy-topology.ts';
 import { BLOCKLIST_MAP_FILE } from './blocklist.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */

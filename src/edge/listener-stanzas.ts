@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from './topology.ts';
+import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from './proxy-topology.ts';
 
 /** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
 const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';

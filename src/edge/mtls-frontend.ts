@@ -1,6 +1,6 @@
 import { HAPROXY_ERROR_TEXTS } from '../vault/responses/haproxy-edge-errors.ts';
 import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
-import { type EdgeProxyTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
+import { type EdgeProxyTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './proxy-topology.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_MINUTE_PER_NODE } from './quotas.ts';
 
 /*

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import type { EdgeProxyTopology } from './topology.ts';
+import type { EdgeProxyTopology } from './proxy-topology.ts';
 
 /**
  * Where the servers are pods: the proxies reach the listeners for them, the servers reach each other, and nobody else

@@ -1,4 +1,4 @@
-import { type EdgeProxyTopology, getMaxMpcNodesPerIpAddress } from './topology.ts';
+import { type EdgeProxyTopology, getMaxMpcNodesPerIpAddress } from './proxy-topology.ts';
 
 interface Write {
   readonly path: string;

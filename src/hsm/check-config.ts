@@ -1,5 +1,5 @@
 import { isAbsolute } from 'node:path';
-import { errorFinding, type Finding, hasErrorFinding, okFinding, warningFinding } from '../core/finding.ts';
+import { errorFinding, type Finding, hasErrorFinding, okFinding, warningFinding } from '../core/diagnostic-finding.ts';
 import {
   buildPluginEnvironment,
   PKCS11_SEAL_SETTINGS,

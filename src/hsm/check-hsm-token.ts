@@ -13,14 +13,14 @@ import {
   warningFinding,
   createCheckIdForObject,
   type DiagnosticCheckId,
-} from '../core/finding.ts';
+} from '../core/diagnostic-finding.ts';
 import { checkPinLockout } from './login.ts';
 import {
   logInAndFindHsmSealKey,
   findConfiguredHsmToken,
   readConfiguredHsmPin,
   type HsmConnectionContext,
-} from './configured-hsm-token.ts';
+} from './open-seal-hsm-token.ts';
 import type { BuiltInSealFeatures } from './server-config.ts';
 import { testSealKey } from './key-self-test.ts';
 

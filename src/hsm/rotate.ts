@@ -9,7 +9,7 @@ import {
   findConfiguredHsmToken,
   readConfiguredHsmPin,
   type HsmConnectionContext,
-} from './configured-hsm-token.ts';
+} from './open-seal-hsm-token.ts';
 import { testSealKey } from './key-self-test.ts';
 
 /** A token with the key that its seal uses, and the one that it will use. */

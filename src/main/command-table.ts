@@ -438,7 +438,7 @@ const VERSION_ARGUMENTS: readonly string[] = ['--version', '-V', 'version', '-ve
  */
 export async function main(argv: readonly string[], streams: ProcessIo): Promise<number> {
   if (argv.length === 1 && VERSION_ARGUMENTS.includes(argv[0] ?? '')) {
-    const { version } = await import('../core/build.ts');
+    const { version } = await import('../core/package-info.ts');
     streams.stdout.write(`quorate ${version}\n`);
     return EXIT.done;
   }

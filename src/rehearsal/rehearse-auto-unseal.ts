@@ -39,7 +39,7 @@ export interface SoftHsmSeal {
 /**
  * SoftHSM tokens in `folder`, each with an AES key and a random PIN in a file beside it, and the configuration of a
  * seal by them: one token, or any two of three.
- * @throws QuorateError as `openIsolatedPkcs11Library` and `SealParts.install` do.
+ * @throws QuorateError as `openPkcs11LibraryInChildProcess` and `SealParts.install` do.
  */
 export async function createSoftHsmSeal(
   kind: 'pkcs11' | '2-of-3',

@@ -6,7 +6,7 @@ import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replicatio
 import { checkRaftVoters } from '../ceremony/rotation/raft-voters.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
 import { saveSnapshot } from '../ceremony/snapshot/save.ts';
-import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';

@@ -1,12 +1,12 @@
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/auth-schema.ts';
+import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/auth-method-schema.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { waitForActivePeer, hasUnsealedStandby } from '../ceremony/cluster/active-node.ts';
 import { REPORT_FILE } from '../ceremony/record/folder.ts';
 import { ROSTER_FILE } from '../ceremony/roster/save.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
-import { slugifyPersonName } from '../ceremony/engine/script-schema.ts';
+import { slugifyPersonName } from '../ceremony/engine/ceremony-script-schema.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import { toFileError } from '../core/files/file-errors.ts';
@@ -14,7 +14,7 @@ import { readFileWithLimit, readTextFile, replaceFile, writeNewFile } from '../c
 import { ensurePrivateFolder } from '../core/files/make-folder.ts';
 import { type ServerProduct, SERVER_PRODUCT_NAMES } from '../vault/cluster/server-product.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
-import { type RehearsalPlan, listParticipantNames } from './plan.ts';
+import { type RehearsalPlan, listParticipantNames } from './load-rehearsal-plan.ts';
 import { startThrowawayCluster, type ThrowawayCluster } from '../local-cluster/cluster.ts';
 import {
   createSimulatedCustodians,
@@ -28,7 +28,7 @@ import { rehearseCeremony } from './rehearse-user-script.ts';
 import { renderSupportingCeremonyScript, renderRehearsalInitScript } from './render-ceremony-scripts.ts';
 import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './rehearse-auto-unseal.ts';
 import type { ServerBinary } from './server-binary.ts';
-import { signAndVerifyRecords } from './sign-records.ts';
+import { signAndVerifyRecords } from './sign-ceremony-records.ts';
 import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './ceremony-runner.ts';
 
 interface RehearsalOptions extends RehearsalRunnerOptions {

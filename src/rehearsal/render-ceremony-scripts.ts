@@ -1,13 +1,13 @@
-import type { ApiWrite } from '../ceremony/plan/script-api-writes.ts';
+import type { ApiWrite } from '../ceremony/plan/apply-vault-api-writes.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
 import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
-import { listCeremonyScriptCustodians } from '../ceremony/engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../ceremony/engine/load-ceremony-script.ts';
 import type { RootTokenPlan } from '../ceremony/plan/root-token-plan-schema.ts';
-import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
-import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './plan.ts';
+import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './load-rehearsal-plan.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
 import { PEER_FILES } from '../local-cluster/cluster-files.ts';
 

@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
 import type { Environment } from '../core/programs/run.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
-import { type RehearsalPlan, isAuditDevice } from './plan.ts';
+import { type RehearsalPlan, isAuditDevice } from './load-rehearsal-plan.ts';
 
 export interface ServerBinary {
   readonly flavour: ServerProduct;

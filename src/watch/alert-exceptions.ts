@@ -1,5 +1,5 @@
 import { BlockList, isIPv6 } from 'node:net';
-import type { AlertSuppressionRule } from '../config/watch.ts';
+import type { AlertSuppressionRule } from '../config/audit-watch.ts';
 import type { WatchFinding } from './finding.ts';
 import { compilePathPatterns } from './path-pattern.ts';
 

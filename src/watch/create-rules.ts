@@ -1,4 +1,4 @@
-import type { AuditWatchConfig } from '../config/watch.ts';
+import type { AuditWatchConfig } from '../config/audit-watch.ts';
 import { SpikeRule } from './baseline/spikes.ts';
 import type { WatchRule } from './rule.ts';
 import { createConfigurationChangeRule } from './rules/configuration-change.ts';

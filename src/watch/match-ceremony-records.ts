@@ -1,5 +1,5 @@
-import { RecordedCeremonies } from '../ceremony/record/audit/recorded-ceremonies.ts';
-import { PlannedVaultChangeRecords } from '../vault/setup/setup-change-records.ts';
+import { RecordedCeremonies } from '../ceremony/record/audit/load-ceremony-records.ts';
+import { PlannedVaultChangeRecords } from '../vault/setup/planned-change-records.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';

@@ -1,4 +1,4 @@
-import { parseAuditedRequest } from '../ceremony/record/audit/audited-requests.ts';
+import { parseAuditedRequest } from '../ceremony/record/audit/requests-in-audit-log.ts';
 import { AuditedKeyOperationTracker } from '../ceremony/record/audit/key-operation-tracker.ts';
 import { endpointPath } from '../vault/api/commands.ts';
 import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { type ApiKey, filterExpiringApiKeys, listReplacedApiKeysToRevoke } from '../../src/access/secret-ids.ts';
-import { isApiKeyUnusedInAuditLogs, type ApiKeyUsage, readApiKeyUsage } from '../../src/access/access-key-last-use.ts';
+import { isApiKeyUnusedInAuditLogs, type ApiKeyUsage, readApiKeyUsage } from '../../src/access/api-key-last-use.ts';
 
 const DAY = 86_400_000;
 const key = (accessor: string, more: Partial<ApiKey> = {}): ApiKey => ({

@@ -7,7 +7,7 @@ import {
   withMongodbAuthSource,
   formatDatabasePorts,
 } from '../../src/database/database-address.ts';
-import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/driver-interface.ts';
 import { codeOf } from '../support/errors.ts';
 
 describe('an address of a database', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { describeRevocationAtEndOfRun, type DatabaseLeaseReport } from '../../src/database/lease-report.ts';
-import type { DatabaseRevocationCheck } from '../../src/database/verify-revoked.ts';
+import type { DatabaseRevocationCheck } from '../../src/database/verify-user-revoked.ts';
 
 const TIME = '2026-01-01T00:00:00.000Z';
 const REVOKED = { at: TIME, tries: 1 };

@@ -1,8 +1,8 @@
 // Servers: none
 import { beforeAll, expect, it } from 'vitest';
 import { readMysqlGrants } from '../../src/database/mysql-accounts.ts';
-import { connectAsSecondAdmin } from '../../src/database/root/second-admin.ts';
-import type { DatabaseSession, DatabaseAddress } from '../../src/database/drivers/database.ts';
+import { connectAsSecondAdmin } from '../../src/database/root/second-database-admin.ts';
+import type { DatabaseSession, DatabaseAddress } from '../../src/database/drivers/driver-interface.ts';
 import { databaseConnector } from '../../src/database/drivers/connector.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { codeOf } from '../support/errors.ts';

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts';
 import * as v from 'valibot';
 import { type KubernetesOptions, buildMpcNodeKubernetesManifests } from '../../src/deploy/kubernetes.ts';
-import type { MpcNodeDeployment } from '../../src/deploy/node-environment.ts';
+import type { MpcNodeDeployment } from '../../src/deploy/mpc-node-environment-variables.ts';
 import { at } from '../support/http.ts';
 
 /* The types of kubernetes-types check the manifests against the API's schema when they are compiled. */

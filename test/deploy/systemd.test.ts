@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { MpcNodeDeployment } from '../../src/deploy/node-environment.ts';
+import type { MpcNodeDeployment } from '../../src/deploy/mpc-node-environment-variables.ts';
 import { renderMpcNodeSystemdUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../../src/deploy/systemd.ts';
 
 const deployment: MpcNodeDeployment = {

@@ -1,4 +1,4 @@
-import type { DatabaseEngine } from '../../src/database/drivers/database.ts';
+import type { DatabaseEngine } from '../../src/database/drivers/driver-interface.ts';
 
 /** Those whose drivers want different words for the same. */
 export type SqlEngine = Extract<DatabaseEngine, 'postgresql' | 'mysql'>;

@@ -1,7 +1,7 @@
 import { chownSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/driver-interface.ts';
 import { type CertificateChain, makeChain } from '../support/certificate-chain.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { startDatabaseProxy } from '../support/database-proxy.ts';

@@ -6,7 +6,7 @@ import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts'
 import { buildDatabasePolicies } from '../../src/database/setup/policies.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
 import { type ProxyPathAllowlist, buildAllowlist, matchesPathPatterns } from '../../src/edge/allowlist.ts';
-import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/proxy-topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderNodePolicy } from '../../src/wallet/setup/policies.ts';
 import { setupOf } from '../support/broker.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/proxy-topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
 import { buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';

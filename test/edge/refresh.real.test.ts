@@ -5,7 +5,7 @@ import { createServer as createTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeProxyTopology } from '../../src/edge/topology.ts';
+import { resolveEdgeProxyTopology } from '../../src/edge/proxy-topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { probeTlsHandshake } from '../../src/edge/connection-probes.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';

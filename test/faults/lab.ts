@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
-import { slugifyPersonName } from '../../src/ceremony/engine/script-schema.ts';
+import { slugifyPersonName } from '../../src/ceremony/engine/ceremony-script-schema.ts';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../src/hsm/seal-stanza.ts';
 import { readSealEnvironment, parseSealSettings } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
-import { toFindingJson } from '../../src/core/finding.ts';
+import { toFindingJson } from '../../src/core/diagnostic-finding.ts';
 
 const TOKEN: HsmTokenInSealStanza = {
   ...{ lib: '/usr/lib/x.so', label: 'to"ken', serial: '01', keyLabel: 'seal', keyId: '0a', mechanism: 'aes-gcm' },

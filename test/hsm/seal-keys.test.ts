@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hsmKeyToJson } from '../../src/hsm/commands/format.ts';
+import { hsmKeyToJson } from '../../src/hsm/commands/format-output.ts';
 import { omitKeyHistoryWarnings, evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
 import type { Pkcs11KeyFlag, Pkcs11KeyInfo } from '../../src/hsm/pkcs11/keys.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { version } from '../../src/core/build.ts';
+import { version } from '../../src/core/package-info.ts';
 import { baoBinary } from '../support/server.ts';
 import { RUN_MARK } from '../support/run-mark.ts';
 

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadAccessSetupFile } from '../../src/access/setup-file-schema.ts';
-import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
+import { loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
 import type { RecordVerification } from '../../src/ceremony/record/verify.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';

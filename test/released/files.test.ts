@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { authSchema } from '../../src/config/auth-methods.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
-import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
+import { loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
 import { loadRoster } from '../../src/ceremony/roster/roster.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { RELEASED } from '../support/released.ts';

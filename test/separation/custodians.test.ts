@@ -5,7 +5,7 @@ import {
 } from '../../src/separation/custodians/smallest-colluding-set.ts';
 import type { ShareSeparationProof } from '../../src/separation/access-analysis/findings.ts';
 import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
-import type { ConfiguredCustodianIdentity } from '../../src/separation/wallet-topology.ts';
+import type { ConfiguredCustodianIdentity } from '../../src/separation/key-share-locations.ts';
 import { euAndUs, goldOn, random } from './synthetic-cluster.ts';
 
 type Entry = string | ConfiguredCustodianIdentity;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
-import type { NodeShareLocation } from '../../src/separation/wallet-topology.ts';
+import type { NodeShareLocation } from '../../src/separation/key-share-locations.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from './synthetic-cluster.ts';
 
 interface Pair {

@@ -1,12 +1,12 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { mapConcurrent } from '../../src/core/map-concurrent.ts';
-import { compareCapabilitiesWithServer } from '../../src/separation/compare-capabilities.ts';
-import type { ClusterPolicyExport } from '../../src/separation/export-schema.ts';
+import { compareCapabilitiesWithServer } from '../../src/separation/compare-capabilities-with-server.ts';
+import type { ClusterPolicyExport } from '../../src/separation/cluster-policy-export-schema.ts';
 import { Acl, listCapabilityNames } from '../../src/separation/policy/acl.ts';
 import { CAPABILITY_BITS } from '../../src/separation/policy/parse.ts';
 import { PolicyEvaluator, renderTokenPolicyRules } from '../../src/separation/access-analysis/policy-evaluator.ts';
-import { listTokensIssuedByRole } from '../../src/separation/access-analysis/role-credentials.ts';
+import { listTokensIssuedByRole } from '../../src/separation/access-analysis/tokens-issued-by-roles.ts';
 import { parseApiPathPattern } from '../../src/separation/access-analysis/path-patterns.ts';
 import { ClusterAccessModel } from '../../src/separation/access-analysis/cluster-model.ts';
 import { exportClusterAccess } from '../../src/separation/cluster-export/export-cluster-access.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { formatSeparationProof } from '../../src/separation/commands/text-report.ts';
 import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
-import type { WalletTopology, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../../src/separation/key-share-locations.ts';
 import { NO_PAINT } from '../support/paint.ts';
 import { euAndUs, goldOn } from './synthetic-cluster.ts';
 

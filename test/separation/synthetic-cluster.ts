@@ -4,8 +4,8 @@ import type {
   ExportedNamespace,
   ExportedRole,
   ClusterPolicyExport,
-} from '../../src/separation/export-schema.ts';
-import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
+} from '../../src/separation/cluster-policy-export-schema.ts';
+import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/key-share-locations.ts';
 import { Chance } from '../watch/baseline/random.ts';
 
 /** The same numbers for the same seed. */

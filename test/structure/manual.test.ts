@@ -7,7 +7,7 @@ import { COMMANDS } from '../../src/main/command-table.ts';
 import { loadAccessSetupFile } from '../../src/access/setup-file-schema.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
 import { loadConfig } from '../../src/config/config.ts';
-import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
+import { loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
 import type { Command, OptionSpec, CommandTableEntry } from '../../src/cli/command.ts';
 import { ERROR_CODES } from '../../src/core/errors.ts';
 import { entryOf } from './commands.ts';

@@ -6,7 +6,7 @@ import {
   resumeCeremony,
   startCeremony,
 } from '../../src/ceremony/engine/engine.ts';
-import { type LoadedCeremonyScript, loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
+import { type LoadedCeremonyScript, loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 
 interface Options {

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
-import type { FindingJson } from '../../src/core/finding.ts';
+import type { FindingJson } from '../../src/core/diagnostic-finding.ts';
 import type { TestBroker } from './broker.ts';
 import { callPeer } from './cluster.ts';
 

@@ -1,5 +1,5 @@
-import { buildChildProcessEnvironment } from '../../src/credentials/environment.ts';
-import { listConflictingDatabaseVariables } from '../../src/database/output/environment.ts';
+import { buildChildProcessEnvironment } from '../../src/credentials/child-process-environment.ts';
+import { listConflictingDatabaseVariables } from '../../src/database/output/conflicting-client-settings.ts';
 
 /** Returns the environment of a program that gets these variables of a database credential. */
 export const jobEnvironment = (

@@ -3,7 +3,7 @@ import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'n
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { KmsPluginClient } from '../../src/hsm/kms/client.ts';
+import { KmsPluginClient } from '../../src/hsm/kms/plugin-client.ts';
 import { installPlugin, type InstalledPlugin, renderPluginStanza } from '../../src/hsm/kms/install.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atEnd } from './at-end.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { PublishedEpochStatement } from '../../src/wallet/shares/epochs.ts';
+import type { PublishedEpochStatement } from '../../src/wallet/shares/share-version-state.ts';
 import type { PeerSession } from '../../src/vault/cluster/peer.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';

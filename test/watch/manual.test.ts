@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { BUILT_IN_WATCH_RULES } from '../../src/watch/check-settings.ts';
+import { BUILT_IN_WATCH_RULES } from '../../src/watch/validate-rules-and-exceptions.ts';
 import { readTracked, trackedFiles } from '../structure/source-tree.ts';
 
 it('the manual explains each rule, as alerts link to it', () => {

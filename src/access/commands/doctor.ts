@@ -4,15 +4,15 @@ import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { type Finding, hasErrorFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { checkPkiRole } from '../doctor/certificate.ts';
-import { checkTransitKey } from '../doctor/encryption-key.ts';
+import { checkTransitKey } from '../doctor/transit-key.ts';
 import { parseTestLoginOptions } from '../doctor/test-login-option.ts';
 import { checkAuthRole } from '../doctor/auth-role.ts';
 import type { AuthRoleDiagnosticsRequest, RoleUnderTest } from '../doctor/run-role-check.ts';
 import { checkSshRole } from '../doctor/ssh.ts';
-import { transitKeyPath } from '../engines/encryption-key.ts';
+import { transitKeyPath } from '../engines/transit-key.ts';
 import { type AccessSetupFile, loadAccessSetupFile } from '../setup-file-schema.ts';
 
 interface RoleFindings {

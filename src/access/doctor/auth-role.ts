@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
@@ -8,17 +8,17 @@ import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { readRoleCaCertificate } from '../cert-auth-roles.ts';
 import { createCertificateApiKeyClient } from '../client-certificates.ts';
 import type { IssuedApiKey } from '../secret-ids.ts';
-import { createSecretIdApiKeyClient } from '../load-access-key-manager.ts';
-import type { RoleApiKeyClient } from '../access-key-manager.ts';
+import { createSecretIdApiKeyClient } from '../open-api-key-client.ts';
+import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import { testRoleLogin, createApiKeyTestLogin } from './login.ts';
-import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
+import { findInvalidKvPolicyPaths } from '../invalid-kv-policy-paths.ts';
 import {
   buildCertAuthResources,
   listCertAuthRolesWithPkiIssuer,
   rolePolicyName,
   buildAuthRoleAndPolicyResources,
-} from '../auth-role-resources.ts';
+} from '../build-auth-roles-and-policies.ts';
 import type { AuthRoleDefinition } from '../setup-file-schema.ts';
 import {
   runCheckReportingErrorsAsFindings,

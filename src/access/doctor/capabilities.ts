@@ -1,4 +1,4 @@
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';

@@ -3,10 +3,10 @@ import { dirname, resolve } from 'node:path';
 import { extractCertificates } from '../../core/certificates.ts';
 import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import type { RevocationResult } from '../../credentials/credential.ts';
 import { issueCertificate, revokeCertificate } from '../../credentials/providers/pki-certificate.ts';
-import { buildPkiResources } from '../engines/mount-and-role-resources.ts';
+import { buildPkiResources } from '../engines/build-mounts-and-roles.ts';
 import type { PkiEngineConfig } from '../engines/schema.ts';
 import { readSignedCertificates } from '../engines/pki-ca.ts';
 import {

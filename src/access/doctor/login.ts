@@ -1,5 +1,5 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
-import { type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { writePath } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
@@ -8,7 +8,7 @@ import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-reque
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
-import type { RoleApiKeyClient } from '../access-key-manager.ts';
+import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
 import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {

@@ -1,5 +1,5 @@
 import { rethrowUnlessQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, type DiagnosticCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, type DiagnosticCheckId } from '../../core/diagnostic-finding.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';

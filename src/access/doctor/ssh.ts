@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/diagnostic-finding.ts';
 import { inspectSshCertificate, signNewSshKey } from '../../credentials/providers/ssh-certificate.ts';
-import { buildSshRoleResources } from '../engines/mount-and-role-resources.ts';
+import { buildSshRoleResources } from '../engines/build-mounts-and-roles.ts';
 import type { SshEngineConfig } from '../engines/schema.ts';
 import { readSshCaPublicKey } from '../engines/ssh-ca.ts';
 import {

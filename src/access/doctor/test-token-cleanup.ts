@@ -3,7 +3,7 @@ import { apiCall, listPath } from '../../vault/api/commands.ts';
 import type { VaultRequestOptions, ClusterSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 
 const MAX_CONCURRENT_LOOKUPS = 8;
 

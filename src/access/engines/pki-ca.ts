@@ -12,8 +12,8 @@ import {
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
   createPlannedChangeWithCallback,
-} from './custom-resource-change.ts';
-import { readDefaultIssuer, findIssuerByCertificate, findManagedPkiCaKey, type PkiIssuer } from './issuers.ts';
+} from './setup-plan-helpers.ts';
+import { readDefaultIssuer, findIssuerByCertificate, findManagedPkiCaKey, type PkiIssuer } from './pki-issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
 
 export interface PkiCaPlan {

@@ -2,8 +2,8 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 import type { LoadedAccessSetupFile } from '../setup-file-schema.ts';
-import { planTransitKey } from './encryption-key.ts';
-import { buildPkiResources, buildMountResource, buildSshRoleResources } from './mount-and-role-resources.ts';
+import { planTransitKey } from './transit-key.ts';
+import { buildPkiResources, buildMountResource, buildSshRoleResources } from './build-mounts-and-roles.ts';
 import { planSshCa } from './ssh-ca.ts';
 import { planPkiCa } from './pki-ca.ts';
 

@@ -8,7 +8,7 @@ import {
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
   createPlannedChangeWithCallback,
-} from './custom-resource-change.ts';
+} from './setup-plan-helpers.ts';
 
 interface SshAuthority {
   readonly mount: string;

@@ -10,7 +10,7 @@ import {
   apiKeyAdminPolicyName,
   buildManagedPolicyHeader,
   pkiSigningRolePath,
-} from '../auth-role-resources.ts';
+} from '../build-auth-roles-and-policies.ts';
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { listEngineMounts } from './schema.ts';
 

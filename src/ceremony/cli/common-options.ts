@@ -18,7 +18,7 @@ export async function createCeremonyDependencies(context: CommandContext): Promi
 
 /** What records say of the program that wrote them. */
 export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quorate']> {
-  const { version, readBuildHash } = await import('../../core/build.ts');
+  const { version, readBuildHash } = await import('../../core/package-info.ts');
   const build = readBuildHash();
   return { version, build: build === 'source' ? build : `sha256:${build}` };
 }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import type { LeaderStatus, Peer } from '../../vault/cluster/peer.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { promptUntilManualStepVerified } from './manual-restart.ts';
 import {
   failedCheck,
@@ -13,7 +13,7 @@ import {
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireActivePeer, withActiveNodeChangeDetection, withActivePeerSession } from './active-node.ts';
 import { RAFT_VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */

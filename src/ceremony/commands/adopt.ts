@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/cluster-config-entry.ts';
-import { loadCeremonyPrerequisites } from '../adopt/prerequisites.ts';
+import { loadCeremonyPrerequisites } from '../adopt/ceremony-prerequisites.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { diffLines } from '../../core/documents/diff.ts';
 import { hasYamlEntry } from '../../core/documents/edit-yaml.ts';
@@ -32,7 +32,7 @@ import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/error-hints.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
@@ -260,7 +260,7 @@ async function renderDrillScript(cluster: string): Promise<string> {
 /** What would stop a drill now, found with the login that ceremonies use. */
 async function runDrillPreflight(context: CommandContext, cluster: string): Promise<readonly PreflightFinding[]> {
   const [{ loadCeremonyScript }, { runLivePreflight }] = await Promise.all([
-    import('../engine/load-script.ts'),
+    import('../engine/load-ceremony-script.ts'),
     import('./ceremony/preflight.ts'),
   ]);
   const loaded = await loadCeremonyScript(await renderDrillScript(cluster), DRILL_COMMAND);

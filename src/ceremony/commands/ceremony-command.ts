@@ -47,7 +47,7 @@ export async function runCeremonyCommand(
   },
 ): Promise<undefined> {
   const [{ loadCeremonyScript, addRosterSshKeys }, { renderYaml }, { runCeremonyWithSummary }] = await Promise.all([
-    import('../engine/load-script.ts'),
+    import('../engine/load-ceremony-script.ts'),
     import('../../core/documents/yaml.ts'),
     import('./ceremony/summary.ts'),
   ]);

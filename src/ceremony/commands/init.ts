@@ -59,7 +59,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
-      import('../engine/load-script.ts'),
+      import('../engine/load-ceremony-script.ts'),
       import('./ceremony/summary.ts'),
     ]);
     if (file !== undefined && values['remote-custodians'] !== undefined) {

@@ -5,7 +5,7 @@ import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { walletArgument } from '../../wallet/cli/load-mpc-node.ts';
+import { walletArgument } from '../../wallet/cli/load-mpc-node-config-and-keys.ts';
 import {
   resolveMpcNodeHomeFolder,
   loadConfiguredWallet,

@@ -66,7 +66,7 @@ export const command = defineCommand({
       { describePeerState, fetchPeerStatuses },
     ] = await Promise.all([
       context.cluster(values),
-      import('../engine/load-script.ts'),
+      import('../engine/load-ceremony-script.ts'),
       import('../../core/documents/yaml.ts'),
       import('./ceremony/runner.ts'),
       import('../cluster/peer-status.ts'),

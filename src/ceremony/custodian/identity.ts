@@ -7,7 +7,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { readTextFile, syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { personNameSchema } from '../engine/script-schema.ts';
+import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 
 const FOLDER = 'identity';
 const DESCRIPTION_FILE = 'identity.yaml';

@@ -7,10 +7,10 @@ import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { ignoreMissingFile, readFileWithLimit, readTextFile, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { parseJsonOrUndefined } from '../remote/pasteable-message-encoding.ts';
+import { parseJsonOrUndefined } from '../remote/single-line-message-encoding.ts';
 import { getLastShareVerificationTime } from '../roster/roster.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
-import { slugifyPersonName } from '../engine/script-schema.ts';
+import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 
 /*
  * shares/CLUSTER/generation-N-ID.pgp   the OpenPGP message, as it was issued

@@ -19,8 +19,8 @@ import {
   type LoadedCeremonyScript,
   checkCeremonyScriptPublicKeys,
   addRosterSshKeys,
-} from './load-script.ts';
-import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-conflicts.ts';
+} from './load-ceremony-script.ts';
+import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-ceremony-conflicts.ts';
 import { extractAuditHmacInput, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { filterRecordLines, getCeremonyOpenedEvent, type RecordEvent } from '../record/events.ts';
 import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
@@ -30,7 +30,7 @@ import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } fr
 import { listParticipants } from '../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
 import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
-import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated.ts';
+import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated-endpoints.ts';
 import { withRecordFolderLock } from './record-folder-lock.ts';
 import {
   findUnrecordedParticipants,

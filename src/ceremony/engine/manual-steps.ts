@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import type { ManualStep } from '../people/participant-prompts.ts';
 import type { RecordLine, RecordEventByName } from '../record/events.ts';
-import type { BaseCeremonyScript } from './script-schema.ts';
+import type { BaseCeremonyScript } from './ceremony-script-schema.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** What a script has people do before a step. */

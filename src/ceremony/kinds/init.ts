@@ -7,7 +7,7 @@ import {
   checkSameVersion,
   checkThresholdPolicy,
 } from '../preflight/common-checks.ts';
-import { validateParticipants, validateShareCounts } from '../engine/script-schema.ts';
+import { validateParticipants, validateShareCounts } from '../engine/ceremony-script-schema.ts';
 import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { type InitScript, initScriptSchema } from './init/script.ts';
 import { initialiseClusterStep } from './init/initialise.ts';
@@ -15,10 +15,10 @@ import {
   configureNewNamespaceStep,
   validateNamespaceInit,
   checkCeremonyLockBeforeNamespaceInit,
-} from './init/namespace.ts';
+} from './init/sealable-namespace.ts';
 import { verifyIssuedSharesStep } from './init/verify-shares.ts';
 import { validateRemoteCustodians, warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
-import { writeInitialRosterStep } from './init/roster.ts';
+import { writeInitialRosterStep } from './init/write-custodian-roster.ts';
 import { CachedCeremonyPassword } from './init/ceremony-credentials.ts';
 import { RootTokenSession } from './init/root-token-session.ts';
 import {

@@ -8,7 +8,7 @@ import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
 import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
-import { validateParticipants } from '../engine/script-schema.ts';
+import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {
   type MigrateSealScript,

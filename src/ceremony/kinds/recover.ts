@@ -1,5 +1,5 @@
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { validateSnapshotScript } from '../engine/script-schema.ts';
+import { validateSnapshotScript } from '../engine/ceremony-script-schema.ts';
 import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
@@ -8,7 +8,7 @@ import {
   verifyRecoverySnapshotStep,
   readFailedRotation,
   createFailedRotationRestorePlan,
-} from './recover/failed-rotation.ts';
+} from './recover/restore-after-failed-rotation.ts';
 import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 

@@ -6,7 +6,7 @@ import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { takeCeremonySnapshot } from '../rotation/pre-rotation-snapshot.ts';
 import { RAFT_VOTERS_CHECK_CODE } from '../rotation/raft-voters.ts';
-import { validateParticipants } from '../engine/script-schema.ts';
+import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { runRestartPreflight } from './restart/preflight.ts';
 import { hasRestartBegun, isPeerRestarted } from './restart/restart-progress.ts';

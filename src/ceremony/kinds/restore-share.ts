@@ -20,8 +20,8 @@ import type {
   MpcWalletNode,
 } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { validateParticipants } from '../engine/script-schema.ts';
-import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-passphrase-pieces.ts';
+import { validateParticipants } from '../engine/ceremony-script-schema.ts';
+import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-backup-passphrase.ts';
 import { type RestoreMpcShareScript, restoreMpcShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */

@@ -6,7 +6,7 @@ import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/cere
 import { readCeremonyLock, releaseCeremonyLock } from '../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import { filterRecordLines, getCeremonyOpenedEvent } from '../record/events.ts';
-import { validateSnapshotScript } from '../engine/script-schema.ts';
+import { validateSnapshotScript } from '../engine/ceremony-script-schema.ts';
 import {
   chooseSnapshot,
   type ChosenSnapshot,
@@ -14,8 +14,8 @@ import {
   getRecordedSnapshotDetails,
   reloadChosenSnapshot,
 } from '../snapshot/choose-snapshot.ts';
-import { rostersHaveCommonShare } from '../snapshot/find-matching-roster.ts';
-import { checkOldClusterStopped } from '../snapshot/old-cluster-stopped-check.ts';
+import { rostersHaveCommonShare } from '../snapshot/find-custodian-roster.ts';
+import { checkOldClusterStopped } from '../snapshot/check-original-cluster-stopped.ts';
 import {
   areSnapshotSharesVerified,
   collectSnapshotShares,
@@ -27,11 +27,11 @@ import { rejoinRaftPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
-import { readCeremonyLockTimestamp } from './restore/ceremony-lock-timestamp.ts';
+import { readCeremonyLockTimestamp } from './restore/read-ceremony-lock-write-time.ts';
 import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from './restore/cleanup.ts';
 import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 

@@ -38,8 +38,8 @@ import {
 import {
   explainDisablingUnauthenticatedAccess,
   isUnauthenticatedCeremony,
-} from '../root-generation/unauthenticated.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+} from '../root-generation/unauthenticated-endpoints.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
@@ -49,8 +49,8 @@ import {
   isUnauthenticatedRootGenerationDone,
   recordServerTime,
   withUnauthenticatedSession,
-} from './root-token/unauthenticated.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+} from './root-token/generate-without-login.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),

@@ -13,7 +13,7 @@ import {
 } from '../preflight/common-checks.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { pollUntil } from '../../core/retry.ts';

@@ -15,7 +15,7 @@ import {
   type RotationScript,
 } from '../rotation/plan.ts';
 import { createRotationSteps } from '../rotation/rotation-step-list.ts';
-import { validateParticipants } from '../engine/script-schema.ts';
+import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 
 const rotateRootKeyScript = v.strictObject({
   ceremony: v.literal('rotate-root-key'),

@@ -10,10 +10,10 @@ import { withActivePeerSession } from '../cluster/active-node.ts';
 import { collectSharesLocally } from '../quorum/collect-shares-locally.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
-import { assertAutoUnsealWorks } from './seal/auto-unseal.ts';
+import { assertAutoUnsealWorks } from './seal/check-auto-unseal-works.ts';
 import { countStandbysThatCannotBeSealed, logInToAllPeers, sealAllPeers } from './seal/seal-all.ts';
 
 const sealScript = v.strictObject({

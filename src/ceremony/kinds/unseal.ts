@@ -8,7 +8,7 @@ import {
   COMMON_CEREMONY_SCRIPT_FIELDS,
   ceremonyNamespaceSchema,
   validateParticipants,
-} from '../engine/script-schema.ts';
+} from '../engine/ceremony-script-schema.ts';
 import { formatUninitialisedPeerHint, formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
@@ -21,12 +21,12 @@ import {
 } from '../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
-import { joinUninitialisedPodsToRaft } from './init/raft-join-pods.ts';
+import { joinUninitialisedPodsToRaft } from './init/join-kubernetes-pods-to-raft.ts';
 import { printAutoUnsealNotice, autoUnsealFailedError } from './unseal/auto-unseal.ts';
 import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const unsealScript = v.strictObject({
   'ceremony': v.literal('unseal'),

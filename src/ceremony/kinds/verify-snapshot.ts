@@ -12,7 +12,7 @@ import {
   COMMON_CEREMONY_SCRIPT_FIELDS,
   scriptFilePathSchema,
   validateSnapshotScript,
-} from '../engine/script-schema.ts';
+} from '../engine/ceremony-script-schema.ts';
 import {
   chooseSnapshot,
   describeChosenSnapshot,

@@ -1,6 +1,6 @@
 import { filterRecordLines, type RecordEvent } from '../record/events.ts';
 import type { Roster, RosterEntry } from '../roster/schema.ts';
-import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-schema.ts';
 
 type Named = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 

@@ -1,7 +1,7 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { applyCeremonyScriptApiWrites, flattenMountConfig } from './script-api-writes.ts';
+import { applyCeremonyScriptApiWrites, flattenMountConfig } from './apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff-against-server.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';

@@ -1,10 +1,10 @@
 import { diffLines, writtenFieldMatchesVault } from '../../core/documents/diff.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { flattenMountConfig, readBackApiPath } from './script-api-writes.ts';
+import { flattenMountConfig, readBackApiPath } from './apply-vault-api-writes.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { summarisePemCertificates } from './summarise-certificates.ts';
-import { findMissingPlanPrerequisite } from './action-prerequisites.ts';
+import { findMissingPlanPrerequisite } from './check-required-mounts.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { apiWriteSchema } from './script-api-writes.ts';
+import { apiWriteSchema } from './apply-vault-api-writes.ts';
 
 const { path, data } = apiWriteSchema.entries;
 

@@ -8,7 +8,7 @@ import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts
 import { checkCeremonyLock } from '../cluster/ceremony-lock.ts';
 import { checkNoPendingOperations } from '../rotation/pending-key-operations.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /** Findings that every kind shares, from one survey of the peers. */
 

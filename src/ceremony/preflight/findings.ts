@@ -2,7 +2,7 @@ import { type ErrorCode, type DocumentIssue, QuorateError } from '../../core/err
 import { formatCount } from '../../core/text-layout.ts';
 import { findRecordedChecks, type RecordLine, type RecordEventByName } from '../record/events.ts';
 import type { CeremonyRecorder } from '../record/recorder.ts';
-import { type Finding as CheckFinding, isErrorFinding } from '../../core/finding.ts';
+import { type Finding as CheckFinding, isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** What was accepted so far, by the record of all sessions: resuming does not ask for it again. */

@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
 import { isAddressOrPathSafeToRecord } from '../record/events.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
-import type { BaseCeremonyScript } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../engine/ceremony-script-schema.ts';
 
 /**
  * Refuses what the record would not take when it is too late: the names and addresses of peers, and where a snapshot

@@ -2,7 +2,7 @@ import { filterRecordLines, getCeremonyOpenedEvent, type RecordLine } from './ev
 import { canonicalJson, sha256 } from './line-format.ts';
 import { listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
-import { renderChecksTable, groupChecksByPhase } from './report-checks.ts';
+import { renderChecksTable, groupChecksByPhase } from './report-check-results.ts';
 import { summariseCeremony } from './report-summary.ts';
 import {
   renderHtmlCode,

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { Finding } from '../../core/finding.ts';
+import type { Finding } from '../../core/diagnostic-finding.ts';
 
 /** The result of one check of a record. An `unchecked` finding fails the verification, as an error does. */
 export interface RecordVerificationFinding extends Finding {

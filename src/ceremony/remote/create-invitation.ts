@@ -17,7 +17,7 @@ import {
   INVITATION_SENT_RECORD_CODE,
 } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
-import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './automatic-custodian-tokens.ts';
+import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
 import { getRequestedKeyOperationKind, type CustodianTask } from './custodian-task.ts';
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';

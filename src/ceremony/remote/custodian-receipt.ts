@@ -2,8 +2,8 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line-format.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
-import { personNameSchema } from '../engine/script-schema.ts';
-import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './pasteable-message-encoding.ts';
+import { personNameSchema } from '../engine/ceremony-script-schema.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './single-line-message-encoding.ts';
 import { custodianTaskSchema } from './custodian-task.ts';
 
 /**

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
-import { personNameSchema } from '../engine/script-schema.ts';
+import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 
 /**
  * What a custodian who is not in the room is asked for. The nonce is the server's where the operation has one, else

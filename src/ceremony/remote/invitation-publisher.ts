@@ -5,10 +5,10 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
-import { buildCeremonyEndAcknowledgement, isCeremonyEndAcknowledgement, CeremonyKvMailbox } from './kv-mailbox.ts';
+import { buildCeremonyEndAcknowledgement, isCeremonyEndAcknowledgement, CeremonyKvMailbox } from './messages-via-vault-kv.ts';
 import type { CeremonySessionSigningKey } from './session-signing-key.ts';
-import { writeExchangeFolderFile } from './exchange-folder.ts';
-import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './status-message.ts';
+import { writeExchangeFolderFile } from './shared-message-folder.ts';
+import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './ceremony-status-message.ts';
 
 /** An open `join` polls the mailbox every second. */
 const MIN_FAREWELL_WAIT_MS = 2500;

@@ -5,10 +5,10 @@ import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-ac
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import type { CeremonyKind, PreflightContext } from '../engine/ceremony-kind.ts';
 import { withPeerSession } from '../cluster/active-node.ts';
-import { listCeremonyScriptCustodians } from '../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../engine/load-ceremony-script.ts';
 import type { ParticipantInteraction } from '../people/participant-prompts.ts';
 import { checkNewCustodiansHaveSshKeys, checkEnoughCustodiansHaveSshKeys } from '../rotation/preflight.ts';
-import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { findCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
 import {
@@ -16,7 +16,7 @@ import {
   findCustodianTokenRoleProblem,
   type CustodianTokenSetupProblem,
 } from './custodian-token-role-check.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 

@@ -11,7 +11,7 @@ import {
   parseKeyOperationStatus,
   requestKeyOperationStart,
 } from '../quorum/key-operation-responses.ts';
-import { cancelKeyOperation } from '../quorum/server-key-operation.ts';
+import { cancelKeyOperation } from '../quorum/key-operation-client.ts';
 import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/started-key-operations.ts';
 import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 

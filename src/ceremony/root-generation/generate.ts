@@ -10,7 +10,7 @@ import { type ActiveNodeSession, withActiveNodeChangeDetection, FAILOVER_ERROR_C
 import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
 import { recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
-import { ServerKeyOperation } from '../quorum/server-key-operation.ts';
+import { ServerKeyOperation } from '../quorum/key-operation-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
 import {
@@ -29,7 +29,7 @@ import {
   recordFinalGenerateRootShare,
   recordNoRootTokenLeft,
 } from './root-token-inventory.ts';
-import { isUnauthenticatedCeremony } from './unauthenticated.ts';
+import { isUnauthenticatedCeremony } from './unauthenticated-endpoints.ts';
 
 /** A cluster whose leadership changes more often than this is not fit for a ceremony. */
 const MAX_RESTARTS = 5;

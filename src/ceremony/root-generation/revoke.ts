@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
-import { revokeTokenAndVerify } from '../kinds/init/break-glass.ts';
+import { revokeTokenAndVerify } from '../kinds/init/verify-break-glass-access.ts';
 import {
   getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
@@ -14,7 +14,7 @@ import {
   type RootTokenInfo,
   listRootTokens,
 } from './root-token-inventory.ts';
-import { isUnauthenticatedCeremony } from './unauthenticated.ts';
+import { isUnauthenticatedCeremony } from './unauthenticated-endpoints.ts';
 
 const MAX_REVOKE_ATTEMPTS = 3;
 const RETRY_DELAY_MS = 500;

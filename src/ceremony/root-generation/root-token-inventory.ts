@@ -3,7 +3,7 @@ import { apiCall, endpointPath, listPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 
 /** A root token by what names it without being it. */

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { slugifyPersonName, personNameSchema } from '../engine/script-schema.ts';
+import { slugifyPersonName, personNameSchema } from '../engine/ceremony-script-schema.ts';
 
 /**
  * The roster's file: who holds which share of a cluster, by what each share is recognised, and how that is known.

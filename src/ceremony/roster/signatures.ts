@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, syncFolder, writeNewFile } from '../../core/files/files.ts';
 import type { SshKeygen, SshSigner } from '../../core/programs/ssh-keygen.ts';
-import { slugifyPersonName } from '../engine/script-schema.ts';
+import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import { decodeText } from '../../core/text-encoding.ts';
 import { parseRoster } from './roster.ts';
 import type { Roster } from './schema.ts';

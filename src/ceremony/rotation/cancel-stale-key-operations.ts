@@ -3,7 +3,7 @@ import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RecordLine } from '../record/events.ts';
 import { fetchKeyOperationStatus } from '../quorum/key-operation-responses.ts';
-import { formatCancelCommand, cancelKeyOperation } from '../quorum/server-key-operation.ts';
+import { formatCancelCommand, cancelKeyOperation } from '../quorum/key-operation-client.ts';
 import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
 import {
   type PendingKeyOperationSearchResult,

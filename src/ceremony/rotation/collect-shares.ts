@@ -3,7 +3,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
 import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/share-collection-options.ts';
-import { ServerKeyOperation } from '../quorum/server-key-operation.ts';
+import { ServerKeyOperation } from '../quorum/key-operation-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { KeyOperationPurpose } from '../quorum/started-key-operations.ts';
 import { getCurrentRotationAttempt, recordRotationAboutToComplete } from './attempt-state.ts';

@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { collectShareDecryptionProofs } from '../shares/confirm-share-decryption.ts';
-import { slugifyPersonName } from '../engine/script-schema.ts';
+import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import { collectCurrentShares } from './collect-shares.ts';
 import { RotationOperation } from './rotation-api.ts';

@@ -7,7 +7,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { parseKeyOperationStatus } from '../quorum/key-operation-responses.ts';
-import { formatCancelCommand } from '../quorum/server-key-operation.ts';
+import { formatCancelCommand } from '../quorum/key-operation-client.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getMsSinceBecameActiveNode, MIN_LEADER_TENURE_MS, withPeerSession } from '../cluster/active-node.ts';
 import { pollUntil } from '../../core/retry.ts';

@@ -16,7 +16,7 @@ import {
   singleLineTextSchema,
   validateParticipants,
   validateShareCounts,
-} from '../engine/script-schema.ts';
+} from '../engine/ceremony-script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import type { KeyRotationKind } from './rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';

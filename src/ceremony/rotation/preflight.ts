@@ -17,14 +17,14 @@ import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStat
 import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { KeyOperationStatus } from '../quorum/key-operation-responses.ts';
-import { checkSealCanEncrypt } from './seal-encryption-check.ts';
+import { checkSealCanEncrypt } from './check-seal-can-encrypt.ts';
 import { checkRaftVoters } from './raft-voters.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import { computeMissingCapabilities } from '../../vault/auth/capabilities.ts';
-import type { Custodian } from '../engine/script-schema.ts';
+import type { Custodian } from '../engine/ceremony-script-schema.ts';
 import type { RotationScript } from './plan.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /** Which key's shares a cluster has: those of the root key, or under an auto-unseal seal those of the recovery key. */
 export function detectKeyRotationKind(surveys: readonly PeerStatus[]): KeyRotationKind {

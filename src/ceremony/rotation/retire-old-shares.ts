@@ -7,7 +7,7 @@ import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { unsealPeersWithNewShares } from './verify-by-restart.ts';
-import { runShareDrill } from './share-drill.ts';
+import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
 import { RotationOperation } from './rotation-api.ts';
 import { buildRotatedRoster, type RotationPlan } from './plan.ts';

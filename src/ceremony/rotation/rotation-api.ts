@@ -10,7 +10,7 @@ import {
   parseKeyOperationStatus,
   requestKeyOperationStart,
 } from '../quorum/key-operation-responses.ts';
-import { cancelKeyOperation } from '../quorum/server-key-operation.ts';
+import { cancelKeyOperation } from '../quorum/key-operation-client.ts';
 
 export type KeyRotationKind = 'rotate-root-key' | 'rotate-recovery-key';
 

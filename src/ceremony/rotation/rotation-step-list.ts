@@ -12,7 +12,7 @@ import {
   createTestNewSharesStep,
   unsealPeersWithNewShares,
 } from './verify-by-restart.ts';
-import { createNamespaceUnsealCheckStep } from './namespace-unseal-check.ts';
+import { createNamespaceUnsealCheckStep } from './verify-by-unsealing-namespace.ts';
 import { createCollectSharesStep, createSaveSharesStep, createConfirmShareDecryptionStep } from './issue-shares.ts';
 import type { RotationPlan } from './plan.ts';
 import { createRetireOldSharesStep } from './retire-old-shares.ts';

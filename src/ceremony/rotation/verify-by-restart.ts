@@ -6,7 +6,7 @@ import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.t
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
-import { runShareDrill } from './share-drill.ts';
+import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { createNoValidSharesError } from './find-valid-shares.ts';
 import { getNewShareSet, type RotationPlan } from './plan.ts';
 import { tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';

@@ -16,7 +16,7 @@ import {
   findingsToErrorDetails,
   serialisePreflightFinding,
 } from '../preflight/findings.ts';
-import { isErrorFinding } from '../../core/finding.ts';
+import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const MAX_ATTEMPTS = 3;
 const ROTATION_PENDING_HINT =

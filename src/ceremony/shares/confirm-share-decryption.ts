@@ -5,7 +5,7 @@ import { collectRemoteDecryptionProofs, type ShareAwaitingDecryptionTest } from 
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
 import type { RosterEntry } from '../roster/schema.ts';
-import type { Custodian } from '../engine/script-schema.ts';
+import type { Custodian } from '../engine/ceremony-script-schema.ts';
 
 /** That a custodian has read their share, as the record has it. */
 export type RecordedShareDecryption = RecordLineByEventName<'share.proved'>;

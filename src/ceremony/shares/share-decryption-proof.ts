@@ -2,8 +2,8 @@ import * as v from 'valibot';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { sha256 } from '../record/line-format.ts';
-import { parseJsonOrUndefined } from '../remote/pasteable-message-encoding.ts';
-import { personNameSchema } from '../engine/script-schema.ts';
+import { parseJsonOrUndefined } from '../remote/single-line-message-encoding.ts';
+import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 import { fingerprintShare, type Share } from './share.ts';
 
 /**

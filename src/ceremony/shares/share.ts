@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import { Secret } from '../../core/secret.ts';
 import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
-import { parseSharePaperCopy } from '../custodian/paper-copy.ts';
+import { parseSharePaperCopy } from '../custodian/share-paper-copy.ts';
 import { diagnoseInvalidShare, diagnoseShareSize } from './parse-errors.ts';
 import { extractSharesFromText, stripWhitespaceBytes } from './extract-shares.ts';
 

@@ -6,8 +6,8 @@ import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.
 import { findRecordedChecks } from '../record/events.ts';
 import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
-import { scriptFilePathSchema } from '../engine/script-schema.ts';
-import { findSnapshotRoster } from './find-matching-roster.ts';
+import { scriptFilePathSchema } from '../engine/ceremony-script-schema.ts';
+import { findSnapshotRoster } from './find-custodian-roster.ts';
 import { formatThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
 

@@ -4,7 +4,7 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { writeNewFileWithCallback } from '../../core/files/files.ts';
 import { endpointPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { SEAL_UNAVAILABLE_HINT, testAutoUnsealEncryption } from '../rotation/seal-encryption-check.ts';
+import { SEAL_UNAVAILABLE_HINT, testAutoUnsealEncryption } from '../rotation/check-seal-can-encrypt.ts';
 import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
 
 export const RAFT_SNAPSHOT_API_PATH = endpointPath('downloadSnapshot');

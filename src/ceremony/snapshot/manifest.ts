@@ -4,7 +4,7 @@ import { ignoreMissingFile, readTextFile } from '../../core/files/files.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../roster/schema.ts';
-import { rosterMatchesSnapshot } from './find-matching-roster.ts';
+import { rosterMatchesSnapshot } from './find-custodian-roster.ts';
 import type { SnapshotMetadata } from './inspect.ts';
 
 /** A manifest's name is the snapshot's, followed by this. */

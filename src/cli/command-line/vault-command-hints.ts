@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 
 /**
  * What people type who know `bao` and `vault`, and what does that here: the words after `quorate`, or a sentence where

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { PACKAGE_FOLDER } from '../build.ts';
+import { PACKAGE_FOLDER } from '../package-info.ts';
 
 /** The JSON Schemas in docs/schemas that generated files refer to. */
 export type SchemaName = 'quorate' | 'ceremony';

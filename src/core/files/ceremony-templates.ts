@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { PACKAGE_FOLDER } from '../build.ts';
+import { PACKAGE_FOLDER } from '../package-info.ts';
 import { QuorateError } from '../errors.ts';
 import { readTextFile } from './files.ts';
 

@@ -7,7 +7,7 @@ import { toShellExitStatus } from '../../core/programs/child-job.ts';
 import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
 import { Secret } from '../../core/secret.ts';
 import type { CredentialProvider } from '../credential.ts';
-import { buildChildProcessEnvironment } from '../environment.ts';
+import { buildChildProcessEnvironment } from '../child-process-environment.ts';
 import { JobVaultLogin } from '../login.ts';
 import { PrivateFolder } from '../private-temp-folder.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';

@@ -9,7 +9,7 @@ import {
   parseAuthResponse,
   getResponseWarnings,
 } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { VaultTokenSession } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { revokeUnusedIssuedToken } from '../child-token.ts';
@@ -25,8 +25,8 @@ import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import { describeRevocation } from '../revoke.ts';
-import type { SecretFieldSelector } from '../secret-selector.ts';
-import { missingCapabilityHint } from './engine-error.ts';
+import type { SecretFieldSelector } from '../parse-secret-references.ts';
+import { missingCapabilityHint } from './secrets-engine-errors.ts';
 import {
   createSecretFieldExporter,
   toSecretFields,

@@ -3,7 +3,7 @@ import { readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
@@ -11,7 +11,7 @@ import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import { readRoleOptionSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
+import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
 interface ServiceAccount {
   /** `NAMESPACE/NAME`. */

@@ -6,12 +6,12 @@ import { findKvMount, type KvMount } from '../../vault/kv/mounts.ts';
 import type { VaultRequestOptions, VaultResponse } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import type { SecretFieldSelector, EnvValueWithSecretReferences } from '../secret-selector.ts';
-import { missingCapabilityHint } from './engine-error.ts';
+import type { SecretFieldSelector, EnvValueWithSecretReferences } from '../parse-secret-references.ts';
+import { missingCapabilityHint } from './secrets-engine-errors.ts';
 import {
   createSecretFieldExporter,
   toSecretFields,

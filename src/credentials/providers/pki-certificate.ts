@@ -9,7 +9,7 @@ import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
 import { readRoleOptionSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
+import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */
 export type CertificatePemBundle = Readonly<Record<'certificate' | 'chain' | 'key', string>>;

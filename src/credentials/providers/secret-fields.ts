@@ -8,7 +8,7 @@ import {
   type SecretReference,
   type SecretFieldSelector,
   type EnvValueWithSecretReferences,
-} from '../secret-selector.ts';
+} from '../parse-secret-references.ts';
 
 /** A secret's fields as text. Other values than strings are JSON. */
 export type SecretFields = ReadonlyMap<string, string>;

@@ -5,7 +5,7 @@ import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { readRoleOptionSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
+import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
 import type { CertificateValidity } from './certificate-validity.ts';
 

@@ -14,7 +14,7 @@ import {
 import { revokeUnusedIssuedToken, vaultAgentOverridesTokenError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
-import { missingCapabilityHint } from './engine-error.ts';
+import { missingCapabilityHint } from './secrets-engine-errors.ts';
 
 /** A token that can use one transit key. */
 export interface TransitToken {

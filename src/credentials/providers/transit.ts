@@ -4,7 +4,7 @@ import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../va
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../credential-provider-context.ts';
-import { TokenOrLeaseRenewer } from '../renewer.ts';
+import { TokenOrLeaseRenewer } from '../token-and-lease-renewer.ts';
 import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import {
   wipeTransitToken,

@@ -14,9 +14,9 @@ import {
   listDatabaseHosts,
 } from '../database-address.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
-import type { DatabaseConnector, DatabaseAddress } from '../drivers/database.ts';
+import type { DatabaseConnector, DatabaseAddress } from '../drivers/driver-interface.ts';
 import { databaseCaOption } from './options.ts';
-import { loadDatabaseDrivers } from '../drivers/load.ts';
+import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
 export const databaseAddressOptions = {
   target: { value: 'URL', description: 'database address as seen from this machine, without credentials' },

@@ -1,8 +1,8 @@
 import { parseDurationOption } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isTokenLike } from '../../core/secret-detection.ts';
-import type { DatabaseAddress } from '../drivers/database.ts';
-import type { EnvVariableToFieldMap, DatabaseEnvPresetName, CredentialFieldName } from '../output/fields.ts';
+import type { DatabaseAddress } from '../drivers/driver-interface.ts';
+import type { EnvVariableToFieldMap, DatabaseEnvPresetName, CredentialFieldName } from '../output/credential-fields.ts';
 
 export const databaseCaOption = {
   'database-ca': {
@@ -90,7 +90,7 @@ export async function parseEnvVariableMapping(values: {
 }): Promise<EnvVariableToFieldMap | undefined> {
   const { preset = [], env = [] } = values;
   if (preset.length === 0 && env.length === 0) return undefined;
-  const { DATABASE_ENV_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/fields.ts');
+  const { DATABASE_ENV_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/credential-fields.ts');
   const mapping: Record<string, CredentialFieldName> = {};
   for (const name of preset) Object.assign(mapping, DATABASE_ENV_PRESETS[name as DatabaseEnvPresetName]);
   for (const one of env) {
@@ -111,7 +111,7 @@ export async function getDefaultEnvVariableMapping(
   target: DatabaseAddress | undefined,
 ): Promise<EnvVariableToFieldMap> {
   if (target === undefined) return {};
-  const { DATABASE_ENV_PRESETS } = await import('../output/fields.ts');
+  const { DATABASE_ENV_PRESETS } = await import('../output/credential-fields.ts');
   const { pg: postgresql, mysql, redis, mongodb } = DATABASE_ENV_PRESETS;
   return { postgresql, mysql, redis, mongodb }[target.engine];
 }

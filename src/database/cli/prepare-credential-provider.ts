@@ -2,13 +2,13 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
-import type { DatabaseAddress } from '../drivers/database.ts';
-import { assertNoConflictingMyCnf } from '../output/environment.ts';
+import type { DatabaseAddress } from '../drivers/driver-interface.ts';
+import { assertNoConflictingMyCnf } from '../output/conflicting-client-settings.ts';
 import type { CredentialFileKind } from '../output/credential-files.ts';
 import { createDatabaseCredentialProvider, type DatabaseCredentialSpec } from '../credential-provider.ts';
 import { type DatabaseAddressOptionValues, resolveDatabaseAddressForExec } from './resolve-database-address.ts';
 import { getDefaultEnvVariableMapping, parseEnvVariableMapping } from './options.ts';
-import { loadDatabaseDrivers } from '../drivers/load.ts';
+import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
 /** The options of `db exec`, or the settings of one `exec --db`. */
 export interface DatabaseCredentialOptions extends DatabaseAddressOptionValues {

@@ -2,14 +2,14 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { VaultSession } from '../vault-session.ts';
-import type { DatabaseAddress } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/driver-interface.ts';
 import type { CredentialFolder } from '../output/credential-files.ts';
 import {
   assertOutputOptionsMatchDatabase,
   type EnvVariableToFieldMap,
   envVariablesNeedDatabaseAddress,
   type CredentialFieldName,
-} from '../output/fields.ts';
+} from '../output/credential-fields.ts';
 import {
   discoverDatabaseAddress,
   type DiscoveredDatabaseAddress,

@@ -2,12 +2,12 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
 import type { VaultSession } from '../vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
-import type { DatabaseAddress } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/driver-interface.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
-import type { EnvVariableToFieldMap } from '../output/fields.ts';
+import type { EnvVariableToFieldMap } from '../output/credential-fields.ts';
 import type { SecretSink } from '../../core/files/secret-file-writer.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -202,7 +202,7 @@ async function renderCredential(
   }
   const [{ renderCredentialText }, { toCredentialFields }] = await Promise.all([
     import('../output/formats.ts'),
-    import('../output/fields.ts'),
+    import('../output/credential-fields.ts'),
   ]);
   const login = mapping ?? (await getDefaultEnvVariableMapping(target));
   // A later step revokes it by its id.
@@ -224,7 +224,7 @@ async function mask(
 ): Promise<void> {
   const [{ createGithubSecretMasker }, { toCredentialFields, listValuesToMask }] = await Promise.all([
     import('../../credentials/cli/mask-secrets.ts'),
-    import('../output/fields.ts'),
+    import('../output/credential-fields.ts'),
   ]);
   await createGithubSecretMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
 }

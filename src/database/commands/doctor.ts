@@ -2,11 +2,11 @@ import { resolve } from 'node:path';
 import { checkDatabaseRole } from '../doctor/check-role.ts';
 import type { TokenLifetime } from '../doctor/ttl-checks.ts';
 import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphaned-users.ts';
-import { type DatabaseSession, type DatabaseAddress, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseSession, type DatabaseAddress, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import type { DatabaseRoleTemplateName } from '../doctor/privileges.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { hasErrorFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -19,7 +19,7 @@ import {
   databaseMountOption,
   parseDurationSeconds,
 } from '../cli/options.ts';
-import { loadDatabaseDrivers } from '../drivers/load.ts';
+import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
 const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly DatabaseRoleTemplateName[];
 

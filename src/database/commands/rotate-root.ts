@@ -17,9 +17,9 @@ import {
   findConnectionsSharingDatabaseAccount,
   type ConnectionSharingDatabaseAccount,
   assertDatabaseAccountNotShared,
-} from '../root/shared-account.ts';
+} from '../root/find-connections-sharing-account.ts';
 import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate-root-password.ts';
-import { connectAsSecondAdmin } from '../root/second-admin.ts';
+import { connectAsSecondAdmin } from '../root/second-database-admin.ts';
 import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/connection-options.ts';
 import {
   parseDatabaseMount,
@@ -27,7 +27,7 @@ import {
   databaseMountOption,
   parseDurationSeconds,
 } from '../cli/options.ts';
-import { loadDatabaseDrivers } from '../drivers/load.ts';
+import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
 const options = {
   ...databaseMountOption,

@@ -5,9 +5,9 @@ import {
   buildDatabaseAddressFromSetup,
 } from '../setup/select-engine.ts';
 import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
-import { findObsoleteDatabaseResources } from '../setup/obsolete-resources.ts';
+import { findObsoleteDatabaseResources } from '../setup/find-obsolete-roles.ts';
 import { assertNoPolicyNameConflict } from '../setup/policies.ts';
-import { buildDatabaseResources } from '../setup/resources.ts';
+import { buildDatabaseResources } from '../setup/build-vault-resources.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
@@ -16,9 +16,9 @@ import { diffResources } from '../../vault/setup/diff.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/run-setup.ts';
-import { recordPlannedVaultChanges } from '../../cli/record-setup-changes.ts';
-import { loadDatabaseDrivers } from '../drivers/load.ts';
+import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/apply-vault-setup-file.ts';
+import { recordPlannedVaultChanges } from '../../cli/record-planned-vault-changes.ts';
+import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
 export const command = defineCommand({

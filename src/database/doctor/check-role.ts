@@ -1,9 +1,9 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
-import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
+import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/driver-interface.ts';
 import { requiresClientCertificate, withMongodbAuthSource } from '../database-address.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
-import { openDatabaseSessionMonitor } from '../verify-revoked.ts';
+import { openDatabaseSessionMonitor } from '../verify-user-revoked.ts';
 import { revocationSqlPreservesMysqlDefiners } from '../mysql-accounts.ts';
 import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
 import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './ttl-checks.ts';
@@ -23,7 +23,7 @@ import {
   type LoggedInTestUser,
   readDatabaseRole,
   TEST_REVOKE_TIMEOUT_MS,
-} from './shared-check-types.ts';
+} from './check-helpers.ts';
 import { evaluateSqlPrivileges, probeSqlPrivileges } from './privileges.ts';
 
 interface DatabaseRoleReport {

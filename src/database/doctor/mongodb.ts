@@ -1,5 +1,5 @@
-import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
-import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
+import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.ts';
+import { errorFinding, type Finding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
 import {
   reportPrivilegesAsExpected,

@@ -1,6 +1,6 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { revocationSqlPreservesMysqlDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
@@ -11,7 +11,7 @@ import {
   type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
-} from './shared-check-types.ts';
+} from './check-helpers.ts';
 import { canExecuteSql, generateTestObjectName } from './privileges.ts';
 
 export function buildMysqlChecks({

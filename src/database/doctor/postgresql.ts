@@ -1,7 +1,7 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
   type DatabaseDoctorCheckContext,
@@ -11,7 +11,7 @@ import {
   type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
-} from './shared-check-types.ts';
+} from './check-helpers.ts';
 import { generateTestObjectName } from './privileges.ts';
 
 const quote = createIdentifierQuoter('postgresql');

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import type { DatabaseSetupRole } from '../setup/schema.ts';
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
+import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding } from '../../core/finding.ts';
+import { errorFinding, type Finding } from '../../core/diagnostic-finding.ts';
 import {
   reportPrivilegesAsExpected,
   type DatabaseRoleTemplateName,

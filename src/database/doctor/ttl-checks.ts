@@ -1,5 +1,5 @@
 import { formatDuration } from '../../core/duration.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
@@ -7,7 +7,7 @@ import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
 import type { VaultSession } from '../vault-session.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
 
 /** A role as the server has it, as far as a look at it goes. Times in seconds; 0 stands for the mount's own. */

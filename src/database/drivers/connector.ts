@@ -1,4 +1,4 @@
-import type { DatabaseConnector } from './database.ts';
+import type { DatabaseConnector } from './driver-interface.ts';
 
 /** Loads the driver that a target needs when it is first opened. */
 export const databaseConnector: DatabaseConnector = {

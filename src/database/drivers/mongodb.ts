@@ -8,7 +8,7 @@ import {
   type DatabaseAddress,
   type DatabaseTimeouts,
   withDefaultTimeouts,
-} from './database.ts';
+} from './driver-interface.ts';
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** https://github.com/mongodb/mongo/blob/master/src/mongo/base/error_codes.yml */

@@ -11,7 +11,7 @@ import {
   type DatabaseTimeouts,
   type DatabaseRow,
   withDefaultTimeouts,
-} from './database.ts';
+} from './driver-interface.ts';
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Access denied by password, by plugin (MySQL, MariaDB), by a locked account (MySQL, MariaDB), by an expired password. */

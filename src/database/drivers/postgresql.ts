@@ -11,7 +11,7 @@ import {
   type DatabaseTimeouts,
   type DatabaseRow,
   withDefaultTimeouts,
-} from './database.ts';
+} from './driver-interface.ts';
 import { isHostnameMismatchError, isUntrustedCaError, connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** https://www.postgresql.org/docs/current/errcodes-appendix.html: class 28 is "invalid authorization". */

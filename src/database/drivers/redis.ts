@@ -9,7 +9,7 @@ import {
   type DatabaseTimeouts,
   type DatabaseRow,
   withDefaultTimeouts,
-} from './database.ts';
+} from './driver-interface.ts';
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Wrong name or password, or the user was switched off; a protected server that nobody may log in to from afar. */

@@ -2,7 +2,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { loadDefaultCaCertificates } from '../../core/trusted-cas.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readSecretFile } from '../../core/files/files.ts';
-import type { DatabaseAddress } from './database.ts';
+import type { DatabaseAddress } from './driver-interface.ts';
 
 /**
  * Node's TLS options for a target; undefined where it wants none. `prefer` is the caller's to fall back from.

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { replaceFile, writeNewFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 import { PrivateFolder } from '../../credentials/private-temp-folder.ts';
-import { type CredentialFields, DATABASE_ENV_PRESETS, buildCredentialVariables } from './fields.ts';
+import { type CredentialFields, DATABASE_ENV_PRESETS, buildCredentialVariables } from './credential-fields.ts';
 import { renderCredentialText } from './formats.ts';
 
 export type CredentialFileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';

@@ -7,7 +7,7 @@ import {
   toMysqlSslMode,
   buildDatabaseUrl,
   buildCredentialVariables,
-} from './fields.ts';
+} from './credential-fields.ts';
 
 /** How a credential can be written, besides JSON and YAML. */
 export type CredentialTextFormat = 'env' | 'url' | 'pgpass' | 'my.cnf' | 'github' | 'gitlab' | 'dotenv' | 'pg-service';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { DatabaseConnector, DatabaseAddress } from '../drivers/database.ts';
+import type { DatabaseConnector, DatabaseAddress } from '../drivers/driver-interface.ts';
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { Secret } from '../../core/secret.ts';
@@ -14,9 +14,9 @@ import {
   connectionResetPath,
   type ConnectionResetResult,
 } from '../connection.ts';
-import { testDatabaseLogin } from '../verify-revoked.ts';
+import { testDatabaseLogin } from '../verify-user-revoked.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
-import type { DatabaseAccountSession, SecondDatabaseAdmin } from './second-admin.ts';
+import type { DatabaseAccountSession, SecondDatabaseAdmin } from './second-database-admin.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 interface RotateRequest {

@@ -1,4 +1,4 @@
-import type { DatabaseSession, DatabaseEngine } from '../drivers/database.ts';
+import type { DatabaseSession, DatabaseEngine } from '../drivers/driver-interface.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from './schema.ts';
 

@@ -4,7 +4,7 @@ import { chooseCluster } from '../../config/config.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { resolveEdgeProxyTopology, type EdgeProxyTopology, formatHostPort } from '../../edge/topology.ts';
+import { resolveEdgeProxyTopology, type EdgeProxyTopology, formatHostPort } from '../../edge/proxy-topology.ts';
 import { renderHaproxyConfig } from '../../edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../edge/listener-stanzas.ts';
 import { buildServerNetworkPolicy } from '../../edge/network-policy.ts';

@@ -10,11 +10,11 @@ import {
   type KubernetesManifest,
   buildMpcNodeKubernetesManifests,
 } from '../kubernetes.ts';
-import type { MpcNodeDeployment } from '../node-environment.ts';
+import type { MpcNodeDeployment } from '../mpc-node-environment-variables.ts';
 import { resolveMpcNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
-import { nodeDeploymentOptions, loadNodeDeployments } from './load-node-deployments.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './load-mpc-node-deployments.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 

@@ -6,7 +6,7 @@ import { resolveMpcNodeAppRoleId, resolveMpcNodeAuth } from '../../config/wallet
 import { defineCommand } from '../../cli/command.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { renderWatchSystemdUnit } from './watch-systemd-unit.ts';
-import { nodeDeploymentOptions, loadNodeDeployments } from './load-node-deployments.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './load-mpc-node-deployments.ts';
 
 /** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
 export const command = defineCommand({

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/diagnostic-finding.ts';
 import {
   describeAuditLogGaps,
   type AuditLogInput,

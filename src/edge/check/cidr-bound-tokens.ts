@@ -1,16 +1,16 @@
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { retry } from '../../core/retry.ts';
 import { Secret } from '../../core/secret.ts';
 import { apiCall, readPath, writePath } from '../../vault/api/commands.ts';
 import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { checkAuditLogClientAddress } from './audit-log.ts';
-import { describeHaproxyResponse, hasHttpStatus } from './frontend-client.ts';
-import { type EdgeProxyCheckContext, isRunningOnProxy, type ReachableHaproxyFrontend } from './edge-check-inputs.ts';
+import { describeHaproxyResponse, hasHttpStatus } from './haproxy-http-client.ts';
+import { type EdgeProxyCheckContext, isRunningOnProxy, type ReachableHaproxyFrontend } from './proxy-check-context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };

@@ -1,9 +1,9 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
-import { formatHostPort } from '../topology.ts';
+import { formatHostPort } from '../proxy-topology.ts';
 import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';
 import { BLOCKLIST_TEST_ADDRESS } from '../blocklist.ts';
-import { type EdgeProxyCheckInput, isRunningOnProxy } from './edge-check-inputs.ts';
+import { type EdgeProxyCheckInput, isRunningOnProxy } from './proxy-check-context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 import { findProxyHost } from './tcp-frontends.ts';
 

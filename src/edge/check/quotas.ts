@@ -1,12 +1,12 @@
 import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, type DiagnosticCheckId } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, type DiagnosticCheckId } from '../../core/diagnostic-finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import { sanitiseServerText } from '../../vault/responses/sanitise.ts';
 import { trimTrailingWildcard } from '../allowlist.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../quotas.ts';
 import { PROXY_CHECK_REQUIRED_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
-import type { EdgeProxyCheckContext } from './edge-check-inputs.ts';
+import type { EdgeProxyCheckContext } from './proxy-check-context.ts';
 import type { EdgeProxyCheckReport } from './report.ts';
 
 const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };

@@ -1,4 +1,4 @@
-import type { Finding } from '../../core/finding.ts';
+import type { Finding } from '../../core/diagnostic-finding.ts';
 
 /** An aspect of the edge that this run did not test. It has neither passed nor failed. */
 export interface UntestedProxyFeature {

@@ -1,10 +1,10 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, createCheckIdForObject } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
-import { type EdgeProxyTopology, formatHostPort } from '../topology.ts';
-import { describeHaproxyResponse, type HaproxyFrontendClient, type RespondingPeer } from './frontend-client.ts';
-import type { EdgeProxyCheckContext, ReachableHaproxyFrontend } from './edge-check-inputs.ts';
+import { type EdgeProxyTopology, formatHostPort } from '../proxy-topology.ts';
+import { describeHaproxyResponse, type HaproxyFrontendClient, type RespondingPeer } from './haproxy-http-client.ts';
+import type { EdgeProxyCheckContext, ReachableHaproxyFrontend } from './proxy-check-context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };

@@ -8,16 +8,16 @@ import type { TextColours } from '../../cli/terminal/terminal.ts';
 import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { type Finding, hasErrorFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { openAuditLogsFromArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { type Environment, readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
-import { checkEdgeProxy } from '../check/check-edge.ts';
-import type { ClientCertificate } from '../check/edge-check-inputs.ts';
+import { checkEdgeProxy } from '../check/run-proxy-checks.ts';
+import type { ClientCertificate } from '../check/proxy-check-context.ts';
 import type { UntestedProxyFeature } from '../check/report.ts';
-import { resolveEdgeProxyTopology } from '../topology.ts';
+import { resolveEdgeProxyTopology } from '../proxy-topology.ts';
 import { probeTcpPort } from '../connection-probes.ts';
 
 /** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */

@@ -16,7 +16,7 @@ import {
   type SecretFieldSelector,
   type EnvValueWithSecretReferences,
   stripQueryString,
-} from '../../credentials/secret-selector.ts';
+} from '../../credentials/parse-secret-references.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
 import type { DatabaseCredentialOptions } from '../../database/cli/prepare-credential-provider.ts';
 import { execOptions, type ExecOptionValues } from './options.ts';

@@ -38,7 +38,7 @@ interface TokenValues extends ModuleValues {
   readonly slot?: string;
 }
 
-/** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openIsolatedPkcs11Library`. */
+/** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openPkcs11LibraryInChildProcess`. */
 export async function openPkcs11Module(
   context: CommandContext,
   values: ModuleValues,

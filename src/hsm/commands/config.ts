@@ -8,7 +8,7 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { readFileWithLimit, writeNewFile } from '../../core/files/files.ts';
 import { checkSealConfig } from '../check-config.ts';
 import { parseKeyId } from '../seal-keys.ts';
-import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { hasErrorFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
 import {
   type HsmPinLocation,
   type HsmTokenInSealStanza,

@@ -11,7 +11,7 @@ import {
   parseTokenSelector,
   hsmTokenOptions,
 } from '../cli/open-session.ts';
-import { replaceControlCharacters, formatSlotId } from './format.ts';
+import { replaceControlCharacters, formatSlotId } from './format-output.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
 
 /** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */

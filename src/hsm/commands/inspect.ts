@@ -6,7 +6,7 @@ import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
 import { hsmLoginOptions } from '../cli/pin-options.ts';
-import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './format.ts';
+import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './format-output.ts';
 
 /** `quorate hsm inspect`: the keys on a token, what each is fit for, and what is wrong with it; 5 when one is unfit. */
 export const command = defineCommand({

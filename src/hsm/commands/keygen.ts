@@ -5,7 +5,7 @@ import { generateAndTestSealKey } from '../keygen.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
 import { hsmLoginOptions } from '../cli/pin-options.ts';
-import { hsmKeyToJson } from './format.ts';
+import { hsmKeyToJson } from './format-output.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
 
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;

@@ -9,7 +9,7 @@ import {
   QUORATE_KMS_SEAL_TYPE,
   readHsmSealSettings,
 } from '../check-config.ts';
-import { hasErrorFinding } from '../../core/finding.ts';
+import { hasErrorFinding } from '../../core/diagnostic-finding.ts';
 import {
   isConfiguredSealKey,
   type SnapshotSealKey,
@@ -23,12 +23,12 @@ import { buildPluginEnvironment } from '../server-config.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import type { HsmConnectionContext } from '../configured-hsm-token.ts';
+import type { HsmConnectionContext } from '../open-seal-hsm-token.ts';
 import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
-import { replaceControlCharacters } from './format.ts';
+import { replaceControlCharacters } from './format-output.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
 export const command = defineCommand({

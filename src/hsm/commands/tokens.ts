@@ -5,7 +5,7 @@ import type { HsmToken, UnreadablePkcs11Slot } from '../pkcs11/token.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { pkcs11ModuleOptions, openPkcs11Module } from '../cli/open-session.ts';
-import { replaceControlCharacters, formatSlotId } from './format.ts';
+import { replaceControlCharacters, formatSlotId } from './format-output.ts';
 
 /** `quorate hsm tokens`: what a PKCS#11 library sees; without one, which libraries are installed here. */
 export const command = defineCommand({

@@ -11,7 +11,7 @@ import {
 } from './protobuf-messages.ts';
 import { encodeProtobuf } from '../../core/protobuf.ts';
 import { HsmSeal } from './seal.ts';
-import type { GrpcMethods, GrpcUnaryHandler } from './server.ts';
+import type { GrpcMethods, GrpcUnaryHandler } from './grpc-server.ts';
 import { type SealHealth, SealHealthRegistry } from './process-title.ts';
 import { HsmTokenClient } from './hsm-token-client.ts';
 import type { HsmWorkerScript } from './hsm-token-worker.ts';

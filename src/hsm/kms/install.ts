@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
 import { access, chmod, mkdtemp, open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
-import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './plugin-bundle.ts';
 

@@ -10,7 +10,7 @@ import { logPkcs11LibraryOutput, setLogDescriptor, writeToServerLog } from './lo
 import { type PluginBundle, createTempFolderError } from './plugin-bundle.ts';
 import { readPin } from './pin.ts';
 import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
-import { createGrpcServer } from './server.ts';
+import { createGrpcServer } from './grpc-server.ts';
 import type { PinSource } from './configuration.ts';
 import { formatProcessTitle } from './process-title.ts';
 import { readWorkerThreadState } from './hsm-token-worker.ts';

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { PLATFORM } from '../../core/platform/system.ts';
 

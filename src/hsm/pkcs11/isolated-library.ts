@@ -44,7 +44,7 @@ interface RemoteOptions {
   readonly openTimeout?: number;
 }
 
-/** `openIsolatedPkcs11Library`, with the environment of the command where none is given. */
+/** `openPkcs11LibraryInChildProcess`, with the environment of the command where none is given. */
 export type Pkcs11LibraryOpener = (
   path: string,
   options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,

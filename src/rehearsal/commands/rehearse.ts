@@ -7,7 +7,7 @@ import { readTextFile } from '../../core/files/files.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
-import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
+import type { ScenarioOptions, ScenarioResult } from '../scenario/run-scenario.ts';
 import type { SoftHsmSeal } from '../rehearse-auto-unseal.ts';
 import { createCeremonyDependencies, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -95,7 +95,7 @@ export const command = defineCommand({
     }
     const [{ rehearse }, { loadRehearsalPlan, needsAutoUnseal }, { chooseServerBinary }] = await Promise.all([
       import('../rehearse.ts'),
-      import('../plan.ts'),
+      import('../load-rehearsal-plan.ts'),
       import('../server-binary.ts'),
     ]);
     const [file] = args;

@@ -6,8 +6,8 @@ import {
   type ScenarioOptions,
   type ScenarioResult,
   type RehearsalScenarioContext,
-} from '../scenario/scenario.ts';
-import { startUnsealedServer } from '../scenario/server.ts';
+} from '../scenario/run-scenario.ts';
+import { startUnsealedServer } from '../scenario/start-vault-server.ts';
 import { BIN_FOLDER } from '../scenario/shell.ts';
 import {
   DATABASE_REHEARSAL_FILES,
@@ -26,7 +26,7 @@ import {
   SUGGESTED_DATABASE_COMMANDS,
   runDatabaseJob,
   configureDatabaseEngine,
-} from './credential-job-steps.ts';
+} from './dynamic-credential-demo-steps.ts';
 
 interface DatabaseOptions extends ScenarioOptions {
   /** The folder of PostgreSQL's programs. */

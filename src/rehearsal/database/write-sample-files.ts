@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { renderYaml } from '../../core/documents/yaml.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { CA_FILE, CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
-import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
+import { OPERATOR_TOKEN_FILE } from '../scenario/start-vault-server.ts';
 import { REHEARSAL_CLUSTER } from '../render-ceremony-scripts.ts';
 
 /* The names and files of the database rehearsal. Paths are relative to its folder. */

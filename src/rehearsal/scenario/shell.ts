@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdir, symlink } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 

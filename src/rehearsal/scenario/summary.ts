@@ -1,6 +1,6 @@
 import { relative } from 'node:path';
-import { quoteShellArgument, wrapShellCommandLines } from './command-line.ts';
-import type { ScenarioResult } from './scenario.ts';
+import { quoteShellArgument, wrapShellCommandLines } from './format-shell-command.ts';
+import type { ScenarioResult } from './run-scenario.ts';
 import { BIN_FOLDER } from './shell.ts';
 
 const LABEL_COLUMNS = 12;

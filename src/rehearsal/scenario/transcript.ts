@@ -1,7 +1,7 @@
 import { appendFile } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
-import { wrapShellCommandLines } from './command-line.ts';
+import { wrapShellCommandLines } from './format-shell-command.ts';
 import type { ShellCommandResult, ScenarioShell } from './shell.ts';
 
 const INDENT = '    ';

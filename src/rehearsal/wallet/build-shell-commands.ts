@@ -8,7 +8,7 @@ import {
   type RehearsalMpcNode,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
-import { quoteShellArgument } from '../scenario/command-line.ts';
+import { quoteShellArgument } from '../scenario/format-shell-command.ts';
 
 /* The command lines that both the steps and the suggestions after --keep are made of. */
 

@@ -2,7 +2,7 @@ import { relative } from 'node:path';
 import { renderYaml } from '../../core/documents/yaml.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import { CA_FILE } from '../../local-cluster/cluster-files.ts';
-import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
+import { OPERATOR_TOKEN_FILE } from '../scenario/start-vault-server.ts';
 import { REHEARSAL_CLUSTER } from '../render-ceremony-scripts.ts';
 import {
   REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,

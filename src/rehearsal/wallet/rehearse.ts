@@ -1,5 +1,5 @@
 import { basename, join } from 'node:path';
-import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import type { ThrowawayCluster } from '../../local-cluster/cluster.ts';
 import { createSimulatedCustodians, type SimulatedCustodians } from '../../local-cluster/simulated-custodians.ts';
@@ -9,8 +9,8 @@ import {
   type ScenarioOptions,
   type ScenarioResult,
   type RehearsalScenarioContext,
-} from '../scenario/scenario.ts';
-import { startUnsealedServer } from '../scenario/server.ts';
+} from '../scenario/run-scenario.ts';
+import { startUnsealedServer } from '../scenario/start-vault-server.ts';
 import {
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
@@ -23,7 +23,7 @@ import {
   rehearseMpcNodeKeyReplacement,
   rehearseShareRestore,
   signAndVerifyRestoreCeremonyRecord,
-} from './recovery-steps.ts';
+} from './lost-mpc-node-recovery-steps.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import {
   backUpShares,
@@ -33,7 +33,7 @@ import {
   setUpWallet,
   signMessage,
   type WalletSignature,
-} from './wallet-steps.ts';
+} from './keygen-sign-refresh-steps.ts';
 
 export interface WalletRehearsal extends ScenarioResult {
   readonly scenario: 'wallet';

@@ -1,6 +1,6 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
-import type { SuggestedCommands } from '../scenario/scenario.ts';
+import type { SuggestedCommands } from '../scenario/run-scenario.ts';
 import { REHEARSAL_MPC_NODES, MPC_NODE_TO_DESTROY_AND_RESTORE, REHEARSAL_WALLET_NAME } from './constants.ts';
 import {
   buildMpcNodeShellCommand,

@@ -8,9 +8,9 @@ import type { ChildJobExit } from '../../core/programs/child-job.ts';
 import { Secret } from '../../core/secret.ts';
 import type { JobVaultLogin } from '../../credentials/login.ts';
 import { createKvSecretProvider } from '../../credentials/providers/kv.ts';
-import { parseSecretSelector } from '../../credentials/secret-selector.ts';
+import { parseSecretSelector } from '../../credentials/parse-secret-references.ts';
 import { findKvMount } from '../../vault/kv/mounts.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
 import { assertRotationChangesSecret, parseSecretFields, storeSecretFields } from '../store-rotated-secret.ts';
 

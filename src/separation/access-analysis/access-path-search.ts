@@ -1,4 +1,4 @@
-import type { WalletNodeRef, WalletTopology } from '../wallet-topology.ts';
+import type { WalletNodeRef, WalletTopology } from '../key-share-locations.ts';
 import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
 import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } from './sensitive-endpoints.ts';
@@ -8,10 +8,10 @@ import {
   listEntityTokensWithoutRolePolicies,
   hasTokenRolePolicyLists,
   listTokensIssuedByTokenRole,
-} from './role-credentials.ts';
+} from './tokens-issued-by-roles.ts';
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
 import { RemovableDenyRuleSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
-import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from './access-steps.ts';
+import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from './privilege-escalation-steps.ts';
 import {
   type SimulatedVaultToken,
   getPolicyName,

@@ -1,10 +1,10 @@
 import { QuorateError } from '../../core/errors.ts';
 import { checkCustodianSeparation } from '../custodians/check-custodian-separation.ts';
 import { findUnverifiedRosters } from '../custodians/unverified-rosters.ts';
-import type { ClusterPolicyExport } from '../export-schema.ts';
-import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
+import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
+import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
 import { PolicyEvaluator, type CapabilityProbe } from './policy-evaluator.ts';
-import { findCrossClusterCaTrust, findPolicyExportGaps } from './incomplete-export-checks.ts';
+import { findCrossClusterCaTrust, findPolicyExportGaps } from './policy-export-completeness.ts';
 import type {
   ShareSeparationBreach,
   SuggestedFix,

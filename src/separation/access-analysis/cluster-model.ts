@@ -6,7 +6,7 @@ import type {
   ExportedNamespace,
   ExportedRole,
   ClusterPolicyExport,
-} from '../export-schema.ts';
+} from '../cluster-policy-export-schema.ts';
 import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import { parseAclPolicy } from '../policy/parse.ts';
 import type { PolicyTemplateEntity, PolicyTemplateOptions } from '../policy/template.ts';

@@ -1,4 +1,4 @@
-import type { WalletNodeRef } from '../wallet-topology.ts';
+import type { WalletNodeRef } from '../key-share-locations.ts';
 import type { ShareOperation } from './sensitive-endpoints.ts';
 
 /** What breaks the separation. Codes are a public contract: never renamed or reused. */

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { ExportedEntity } from '../export-schema.ts';
+import type { ExportedEntity } from '../cluster-policy-export-schema.ts';
 import type { ResolvedEntity, NamespacedRole, ClusterAccessModel } from './cluster-model.ts';
 
 /** Whom a login lets in, or who somebody is. */

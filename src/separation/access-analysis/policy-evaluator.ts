@@ -6,7 +6,7 @@ import {
   renderTemplatedRuleForSelfEditingEntity,
   isTemplatedPath,
 } from '../policy/template.ts';
-import { type TokensIssuedByRole, listTokensIssuedByRole } from './role-credentials.ts';
+import { type TokensIssuedByRole, listTokensIssuedByRole } from './tokens-issued-by-roles.ts';
 import { getRoleApiPath } from './deny-policy-removal/policy-removal-requests.ts';
 import {
   ruleCoversPath,

@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { ExportedTokenMetadata } from '../export-schema.ts';
+import type { ExportedTokenMetadata } from '../cluster-policy-export-schema.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
-import type { WalletTopology } from '../wallet-topology.ts';
+import type { WalletTopology } from '../key-share-locations.ts';
 import type { PolicyEvaluator } from './policy-evaluator.ts';
-import { listEntityLoginTokens } from './role-credentials.ts';
+import { listEntityLoginTokens } from './tokens-issued-by-roles.ts';
 import {
   type IdentityProfile,
   buildEntityIdentityProfile,
@@ -19,7 +19,7 @@ import {
   type ClusterAccessModel,
   type SimulatedVaultToken,
 } from './cluster-model.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 
 type PrincipalKind = 'root' | 'token' | 'role' | 'user' | 'entity' | 'group';
 

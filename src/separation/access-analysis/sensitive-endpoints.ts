@@ -1,6 +1,6 @@
-import type { WalletNodeRef, WalletTopology, NodeShareLocation } from '../wallet-topology.ts';
+import type { WalletNodeRef, WalletTopology, NodeShareLocation } from '../key-share-locations.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
-import { type ExportedMount, isLegacyPolicyExport } from '../export-schema.ts';
+import { type ExportedMount, isLegacyPolicyExport } from '../cluster-policy-export-schema.ts';
 import { ANY_NAME_PLACEHOLDER, type ApiPathPattern, parseApiPathPattern } from './path-patterns.ts';
 import { ENTITY_ALIAS_PATHS, listPolicyRemovalRequestPatterns } from './deny-policy-removal/policy-removal-requests.ts';
 import { listPolicyCaseVariants } from './name-case-variants.ts';

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { WalletShareLayout } from '../wallet-topology.ts';
+import type { WalletShareLayout } from '../key-share-locations.ts';
 import type {
   ShareSeparationBreach,
   SuggestedFix,
@@ -9,7 +9,7 @@ import type {
 } from './findings.ts';
 import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './group-principals-by-person.ts';
 import type { ShareAccessPath } from './access-path-search.ts';
-import type { PrivilegeEscalationStep } from './access-steps.ts';
+import type { PrivilegeEscalationStep } from './privilege-escalation-steps.ts';
 import { buildPolicyRuleId } from './cluster-model.ts';
 import type { ShareOperation } from './sensitive-endpoints.ts';
 

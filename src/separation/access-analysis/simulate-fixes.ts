@@ -1,5 +1,5 @@
-import type { ClusterPolicyExport } from '../export-schema.ts';
-import type { WalletTopology } from '../wallet-topology.ts';
+import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
+import type { WalletTopology } from '../key-share-locations.ts';
 import type { ShareSeparationBreach, SuggestedFix, ShareSeparationProof } from './findings.ts';
 import { proveShareSeparation, type ShareSeparationProofOptions } from './check-share-separation.ts';
 

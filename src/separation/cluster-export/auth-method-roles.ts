@@ -1,5 +1,5 @@
 import { createHash, X509Certificate } from 'node:crypto';
-import type { ExportedMount, ExportedRole } from '../export-schema.ts';
+import type { ExportedMount, ExportedRole } from '../cluster-policy-export-schema.ts';
 import {
   type ResponseData,
   getBooleanField,

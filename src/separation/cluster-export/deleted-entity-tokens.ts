@@ -1,4 +1,4 @@
-import type { ExportedEntity, ExportedTokenMetadata } from '../export-schema.ts';
+import type { ExportedEntity, ExportedTokenMetadata } from '../cluster-policy-export-schema.ts';
 
 interface EntitySnapshot {
   /** Accessors of the tokens that were there before any entity was read. */

@@ -11,7 +11,7 @@ import {
   type ExportedNamespace,
   type ExportedTokenMetadata,
   type ClusterPolicyExport,
-} from '../export-schema.ts';
+} from '../cluster-policy-export-schema.ts';
 import {
   type ResponseData,
   getObjectListField,

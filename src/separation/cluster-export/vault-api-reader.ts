@@ -4,7 +4,7 @@ import { isQuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { unwrapResponseData } from '../../vault/responses/parse.ts';
-import type { UnreadablePath } from '../export-schema.ts';
+import type { UnreadablePath } from '../cluster-policy-export-schema.ts';
 
 /** Requests under way at once: enough to keep a server busy, few enough to leave it to others. */
 const MAX_CONCURRENT_REQUESTS = 16;

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { formatCount, formatRelativePath } from '../../core/text-layout.ts';
-import type { ClusterPolicyExport } from '../export-schema.ts';
+import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
 import { clusterOptions } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
@@ -101,7 +101,7 @@ async function write(
   key: string | undefined,
 ): Promise<Files> {
   const [{ serialiseClusterPolicyExport, POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE }, { writeNewFile }, { createHash }] =
-    await Promise.all([import('../export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
+    await Promise.all([import('../cluster-policy-export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
   const bytes = new TextEncoder().encode(serialiseClusterPolicyExport(made));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {

@@ -14,9 +14,9 @@ import {
   type ShareSeparationProof,
   type AccessMatrixRow,
 } from '../access-analysis/findings.ts';
-import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
-import type { ClusterPolicyExport } from '../export-schema.ts';
-import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
+import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
+import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
+import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './describe-custodian-groups.ts';
 
 /** An export as it was found, and who signed it. */
 export interface LoadedClusterPolicyExport {

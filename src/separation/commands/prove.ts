@@ -12,13 +12,13 @@ import { parseDurationOption } from '../../core/duration.ts';
 import { decodeText } from '../../core/text-encoding.ts';
 import type { BackupCustodian } from '../../config/wallet-backup.ts';
 import { resolveMpcNodeAuth } from '../../config/wallets.ts';
-import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities.ts';
+import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities-with-server.ts';
 import {
   POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE,
   MAX_POLICY_EXPORT_BYTES,
   parseClusterPolicyExport,
   type ClusterPolicyExport,
-} from '../export-schema.ts';
+} from '../cluster-policy-export-schema.ts';
 import type {
   ShareSeparationCoverageGap,
   ShareSeparationReportNote,
@@ -29,7 +29,7 @@ import type {
   ConfiguredCustodianIdentity,
   WalletTopology,
   NodeShareLocation,
-} from '../wallet-topology.ts';
+} from '../key-share-locations.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
@@ -87,7 +87,7 @@ export const command = defineCommand({
     const { exports, doubts } = await readExports(context, files, allowed);
     const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
     const { proof, comparison } = await runProof(context, topology, exports, server);
-    const { checkPolicyExportAges } = await import('../access-analysis/incomplete-export-checks.ts');
+    const { checkPolicyExportAges } = await import('../access-analysis/policy-export-completeness.ts');
     const ages = checkPolicyExportAges(
       exports.map((one) => one.export),
       Date.now(),
@@ -133,7 +133,7 @@ async function runProof(
   ]);
   const read = exports.map((one) => one.export);
   if (server === 'no') return { proof: simulateBreachFixes(proveShareSeparation(topology, read), topology, read) };
-  const { createCapabilityQueryCollector } = await import('../compare-capabilities.ts');
+  const { createCapabilityQueryCollector } = await import('../compare-capabilities-with-server.ts');
   const questions = createCapabilityQueryCollector(topology);
   const options = { onProbe: questions.take };
   const proof = simulateBreachFixes(proveShareSeparation(topology, read, options), topology, read, options);
@@ -163,7 +163,7 @@ async function tryCrossCheck(
   questions: readonly CapabilityQuery[],
   must: boolean,
 ): Promise<CapabilityComparison | { readonly why: string }> {
-  const { crossCheckWithTemporaryServer } = await import('./server-cross-check.ts');
+  const { crossCheckWithTemporaryServer } = await import('./cross-check-policies-with-server.ts');
   if (must) return crossCheckWithTemporaryServer(context, exports, questions);
   if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
     return {

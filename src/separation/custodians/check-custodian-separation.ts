@@ -7,7 +7,7 @@ import type {
 import type { PrincipalOwner } from '../access-analysis/group-principals-by-person.ts';
 import type { IdentityProfile } from '../access-analysis/identity-matching.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
-import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
 import { CustodianIdentityResolver } from './identities.ts';
 import { findCustodianOverlaps } from './overlapping-custodians.ts';
 import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';

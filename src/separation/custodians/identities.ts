@@ -5,7 +5,7 @@ import {
   type IdentityProfile,
   buildPersonIdentityProfile,
 } from '../access-analysis/identity-matching.ts';
-import type { ConfiguredCustodianIdentity, WalletTopology } from '../wallet-topology.ts';
+import type { ConfiguredCustodianIdentity, WalletTopology } from '../key-share-locations.ts';
 
 /** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
 export class CustodianIdentityResolver {

@@ -5,7 +5,7 @@ import type {
   WalletTopology,
   NodeShareLocation,
   WalletShareLayout,
-} from '../wallet-topology.ts';
+} from '../key-share-locations.ts';
 
 /** Custodians of whom `threshold` together can read one node's share. */
 export interface CustodianQuorum {

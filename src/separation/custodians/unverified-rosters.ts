@@ -1,6 +1,6 @@
 import type { ShareSeparationCoverageGap } from '../access-analysis/findings.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
-import type { WalletTopology } from '../wallet-topology.ts';
+import type { WalletTopology } from '../key-share-locations.ts';
 import { findSealProtectingNodeShare, formatSealName } from './quorums.ts';
 
 /** Reports the seals without a roster, and the rosters that do not match their seal. */

@@ -3,7 +3,7 @@ import type { VaultRequestOptions, ClusterSession, Peer, VaultResponse, PeerSess
 import { parseAuthResponse } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
-import { getVaultCliName } from '../cluster/cli-name.ts';
+import { getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 
 /** A session, and what the server says about its token. */

@@ -10,7 +10,7 @@ import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import { getResponseData, parseTokenLookup } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
 import { isInvalidTokenResponse } from '../responses/errors.ts';
-import { getVaultEnvVariableName, getVaultCliName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName, getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import { requestTokenLookupSelf } from './token-lifecycle.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 

@@ -13,7 +13,7 @@ import {
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
 import { findAutoUnsealError } from '../responses/auto-unseal-error.ts';
-import { rememberServerProduct } from './cli-name.ts';
+import { rememberServerProduct } from './detect-vault-or-bao-cli.ts';
 import { openPeerSession, requireSuccessStatus } from './peer-session.ts';
 import type { PeerSettings } from './peer-settings.ts';
 

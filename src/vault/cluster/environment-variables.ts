@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseServerAddress } from '../http/address.ts';
-import { getVaultEnvVariableName } from './cli-name.ts';
+import { getVaultEnvVariableName } from './detect-vault-or-bao-cli.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { createFileContentGivenAsPathError } from '../../core/files/file-errors.ts';
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';

@@ -8,7 +8,7 @@ import { findHaproxyRejectionError } from '../responses/haproxy-edge-errors.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-header.ts';
 import { encodeApiPath, encodeQueryString } from './path-encoding.ts';
 import type { VaultRequestOptions, HttpMethod, VaultResponse, UploadSource } from '../cluster/peer.ts';
-import { detectProductFromToken } from '../cluster/cli-name.ts';
+import { detectProductFromToken } from '../cluster/detect-vault-or-bao-cli.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { PeerSettings } from '../cluster/peer-settings.ts';
 import { HttpTransport, type TransportResponse, type TransportRequest } from './transport.ts';

@@ -79,7 +79,7 @@ export class PeerHttpAgent extends Agent {
         : this.#establish(openTlsConnection(address, identity, socket), signal, identity);
     }
     if (proxy !== undefined) {
-      const { openProxyTunnel } = await import('./tunnel.ts');
+      const { openProxyTunnel } = await import('./proxy-tunnel.ts');
       const tunnel = await openProxyTunnel(
         { peerName: name, address, proxy, proxyContext, timeoutMs: timeout },
         signal,

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/detect-vault-or-bao-cli.ts';
 
 /** A forward proxy through which a peer is reached. */
 export interface ForwardProxy {

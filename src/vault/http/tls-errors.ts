@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { POD_ERROR_HINTS } from '../kubernetes/error-hints.ts';
-import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/detect-vault-or-bao-cli.ts';
 
 /** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
 const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;

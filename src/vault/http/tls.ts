@@ -12,7 +12,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { type ServerAddress, isIpAddress } from './address.ts';
-import { getVaultEnvVariableName } from '../cluster/cli-name.ts';
+import { getVaultEnvVariableName } from '../cluster/detect-vault-or-bao-cli.ts';
 import { loadDefaultCaCertificates, clearNodeDefaultCas } from '../../core/trusted-cas.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';

@@ -4,7 +4,7 @@ import { isRecord } from '../responses/field-reader.ts';
 import type { VaultRequestOptions } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';
 import { unwrapResponseData } from '../responses/parse.ts';
-import { getVaultCliName } from '../cluster/cli-name.ts';
+import { getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import type { VaultRequester } from './check-and-set.ts';
 
 /** A KV store: the mount of a secrets engine. */

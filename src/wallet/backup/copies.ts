@@ -7,9 +7,9 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { hashEpochStatementText } from '../shares/envelope.ts';
-import type { BackupReport, ShareEpochState, Wallet } from '../shares/epochs.ts';
+import type { BackupReport, ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { publishBackupReport } from '../shares/confirm-and-retire-epochs.ts';
 import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {

@@ -5,10 +5,10 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import type { OpenPgp, PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
-import type { ShareEpochState, Wallet } from '../shares/epochs.ts';
+import type { ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { withDecryptedShare } from '../shares/stored-share.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {
   BACKUP_FORMAT,

@@ -11,7 +11,7 @@ import {
   publishedEpochStatementSchema,
   computeWalletState,
   type Wallet,
-} from '../shares/epochs.ts';
+} from '../shares/share-version-state.ts';
 import { findCommittedShareHeader } from '../shares/stored-share.ts';
 import { statementHashSchema } from '../shares/signed-node-statement.ts';
 

@@ -1,9 +1,9 @@
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { Wallet } from '../shares/epochs.ts';
+import type { Wallet } from '../shares/share-version-state.ts';
 import { createDecryptorFromPem, hpkeEncrypt } from '../shares/hpke.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { isStatementSignedWithKey, signNodeStatement } from '../shares/signed-node-statement.ts';
 import type { SignedBackupManifest } from './manifest.ts';
 

@@ -5,7 +5,7 @@ import {
   SHARE_ENVELOPE_FORMAT,
   stripShareSalt,
 } from '../shares/envelope.ts';
-import { type ShareEpochState, computeWalletState, type Wallet } from '../shares/epochs.ts';
+import { type ShareEpochState, computeWalletState, type Wallet } from '../shares/share-version-state.ts';
 import {
   readCommittedEpoch,
   shareRefreshConflictError,
@@ -19,7 +19,7 @@ import {
   readVerifiedShareHeader,
   reportShareLostOrRestored,
 } from '../shares/stored-share.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { buildShareForRollback, stageShare } from '../shares/stage-new-share.ts';
 import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {

@@ -2,9 +2,9 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { concatBytes } from '../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ShareHeader } from '../shares/envelope.ts';
-import type { Wallet } from '../shares/epochs.ts';
+import type { Wallet } from '../shares/share-version-state.ts';
 import { encodeBase64Bytes } from '../shares/exec-with-shares.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 
 const VERIFIER_TIMEOUT_MS = 60_000;
 

@@ -9,8 +9,8 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { hsmPinOptions } from '../../hsm/cli/pin-options.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
-import type { Wallet } from '../shares/epochs.ts';
-import type { MpcNode } from '../shares/node-interfaces.ts';
+import type { Wallet } from '../shares/share-version-state.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { createUnavailableSigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 

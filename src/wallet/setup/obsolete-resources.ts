@@ -12,7 +12,7 @@ import {
   readAuthRoles,
 } from '../../vault/setup/stale-resources.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
-import { hasGeneratedRoleSettings, getManagedMpcNodeAuthRole } from './node-vault-resources.ts';
+import { hasGeneratedRoleSettings, getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
 import {
   identifyWalletPolicy,
   getNodePolicyName,

@@ -7,8 +7,8 @@ import { writeNewFileWithCallback } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
-import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import { getManagedMpcNodeAuthRole } from './node-vault-resources.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
+import { getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
 import type { MpcNodeVaultAdminSession } from './obsolete-resources.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */

@@ -8,7 +8,7 @@ import {
   listNodesWithoutBackup,
   publishRefreshConfirmation,
   listUnconfirmedNodes,
-} from './epoch-confirmation-checks.ts';
+} from './refresh-confirmation-checks.ts';
 import { hashEpochStatementText, type ShareHeader } from './envelope.ts';
 import {
   SHARE_BACKED_UP_STATEMENT_FORMAT,
@@ -18,7 +18,7 @@ import {
   EPOCH_RETIRED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import {
   readCommittedEpoch,
   shareRefreshConflictError,
@@ -31,7 +31,7 @@ import {
   readVerifiedShareHeader,
   withDecryptedShare,
 } from './stored-share.ts';
-import type { MpcNode } from './node-interfaces.ts';
+import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 

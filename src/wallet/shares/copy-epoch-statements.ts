@@ -1,6 +1,6 @@
-import { getVerifiedStatementEpoch, type PublishedEpochStatement, computeWalletState, type Wallet } from './epochs.ts';
+import { getVerifiedStatementEpoch, type PublishedEpochStatement, computeWalletState, type Wallet } from './share-version-state.ts';
 import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
-import type { NodeShareStore } from './node-interfaces.ts';
+import type { NodeShareStore } from './mpc-node-types.ts';
 
 /** One node's store, as an operator reaches it; the fault where it cannot be reached. */
 export interface MpcNodeKvStoreConnection {

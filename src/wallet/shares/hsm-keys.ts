@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Pkcs11KeyInfo } from '../../hsm/pkcs11/keys.ts';
 import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
 import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
-import type { MpcNodeKeys } from './node-interfaces.ts';
+import type { MpcNodeKeys } from './mpc-node-types.ts';
 import { formatRawPublicKey } from './public-key.ts';
 import { createUnavailableSigner, type NodeSigner } from './signing.ts';
 

@@ -9,14 +9,14 @@ import {
   type PublishedEpochStatement,
   publishedEpochStatementSchema,
   type Wallet,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import { addEpochStatementsToList } from './merge-epoch-statements.ts';
 import {
   ChunkedShareEnvelopeStore,
   type StoredShareEnvelope,
   storedShareEnvelopeSchema,
 } from './chunked-share-storage.ts';
-import type { NodeShareStore } from './node-interfaces.ts';
+import type { NodeShareStore } from './mpc-node-types.ts';
 import { parseSignedNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 
 /** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */

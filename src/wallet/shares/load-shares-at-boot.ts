@@ -6,7 +6,7 @@ import {
   listNodesWithoutBackup,
   publishRefreshConfirmation,
   listUnconfirmedNodes,
-} from './epoch-confirmation-checks.ts';
+} from './refresh-confirmation-checks.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
@@ -15,7 +15,7 @@ import {
   computeWalletState,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import {
   limitWalletStateToNodeShareVersion,
   missingNodeStateError,
@@ -24,7 +24,7 @@ import {
   requireNodeState,
 } from './node-state.ts';
 import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.ts';
-import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 
 /** One share as it is handed over. The receiver wipes it. */
 export interface DecryptedBootShare {

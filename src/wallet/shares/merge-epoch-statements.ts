@@ -5,7 +5,7 @@ import {
   type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
-} from './epochs.ts';
+} from './share-version-state.ts';
 
 type Lists = readonly (readonly PublishedEpochStatement[])[];
 /** Signed statements by what they state: two signatures of one node under one text are one statement. */

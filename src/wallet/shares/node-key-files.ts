@@ -14,7 +14,7 @@ import {
   syncFolder,
 } from '../../core/files/files.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
-import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './node-interfaces.ts';
+import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './mpc-node-types.ts';
 import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
@@ -150,7 +150,7 @@ export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFil
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
     readRecord: async () => {
       const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
-      const { publishedEpochStatementSchema } = await import('./epochs.ts');
+      const { publishedEpochStatementSchema } = await import('./share-version-state.ts');
       const result = v.safeParse(
         v.pipe(v.string(), v.parseJson(), v.array(publishedEpochStatementSchema)),
         text ?? '[]',

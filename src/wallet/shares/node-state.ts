@@ -8,8 +8,8 @@ import {
   computeWalletState,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
-import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
+} from './share-version-state.ts';
+import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { signNodeStatement } from './signed-node-statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */

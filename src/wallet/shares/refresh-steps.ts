@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
-import { discardFailedShareRefreshes, isRefreshBlockedForNode } from './abandon-epoch.ts';
+import { discardFailedShareRefreshes, isRefreshBlockedForNode } from './abandon-refresh.ts';
 import {
   canConfirmRefreshAutomatically,
   isRevertInProgress,
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './epoch-confirmation-checks.ts';
+} from './refresh-confirmation-checks.ts';
 import { hashEpochStatementText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
@@ -16,7 +16,7 @@ import {
   isShareLost,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import {
   shareRefreshConflictError,
   signAndPublishEpochStatement,
@@ -30,7 +30,7 @@ import {
   readVerifiedShareHeader,
   reportShareLostOrRestored,
 } from './stored-share.ts';
-import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import {
   verifyStoredShare,
   confirmEpochAutomatically,

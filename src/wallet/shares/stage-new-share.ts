@@ -6,7 +6,7 @@ import {
   findApprovedUnfinishedRefresh,
   isRefreshBlockedForNode,
   identifiesMpcProtocolRun,
-} from './abandon-epoch.ts';
+} from './abandon-refresh.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
@@ -16,7 +16,7 @@ import {
   SHARE_STAGED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import {
   shareRefreshConflictError,
   signAndPublishEpochStatement,
@@ -32,7 +32,7 @@ import {
   reportShareLostOrRestored,
   withDecryptedShare,
 } from './stored-share.ts';
-import type { MpcNode, MpcNodeLocalState } from './node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { signNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 

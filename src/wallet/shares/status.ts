@@ -5,7 +5,7 @@ import {
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './epoch-confirmation-checks.ts';
+} from './refresh-confirmation-checks.ts';
 import {
   type ShareEpochState,
   type RefreshConfirmationEvidence,
@@ -13,7 +13,7 @@ import {
   isShareLost,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
 import type { NodeKvStoreAnomalies } from './copy-epoch-statements.ts';
 

@@ -16,9 +16,9 @@ import {
   isSignedByNode,
   SHARE_READABILITY_STATEMENT_FORMAT,
   type Wallet,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import { shareRefreshConflictError, signAndPublishEpochStatement } from './node-state.ts';
-import type { MpcNode } from './node-interfaces.ts';
+import type { MpcNode } from './mpc-node-types.ts';
 import {
   parseSignedNodeStatement,
   parseNodeStatement,

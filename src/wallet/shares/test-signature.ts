@@ -1,6 +1,6 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import type { RefreshConfirmationEvidence } from './epochs.ts';
+import type { RefreshConfirmationEvidence } from './share-version-state.ts';
 
 type Algorithm = Extract<RefreshConfirmationEvidence, { type: 'signature' }>['algorithm'];
 type Verify = (signature: Uint8Array, message: Uint8Array, key: Uint8Array) => boolean;

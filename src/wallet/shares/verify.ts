@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { listCurrentBackups, listNodesWithoutBackup } from './epoch-confirmation-checks.ts';
+import { listCurrentBackups, listNodesWithoutBackup } from './refresh-confirmation-checks.ts';
 import { hashEpochStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   EPOCH_COMMIT_STATEMENT_FORMAT,
@@ -14,7 +14,7 @@ import {
   computeWalletState,
   type Wallet,
   type WalletState,
-} from './epochs.ts';
+} from './share-version-state.ts';
 import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
 import { isShareInCommitRecord } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';

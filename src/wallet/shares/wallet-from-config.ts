@@ -2,7 +2,7 @@ import type { WalletConfig } from '../../config/config.ts';
 import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { hashEpochStatementText } from './envelope.ts';
-import type { Wallet } from './epochs.ts';
+import type { Wallet } from './share-version-state.ts';
 
 /** The wallet that quorate.yaml describes, as statements are checked against it. */
 export function buildWalletFromConfig(name: string, config: WalletConfig): Wallet {

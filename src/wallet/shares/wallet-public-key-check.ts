@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import { verifyPublicCommitment } from './feldman-commitment.ts';
 import type { ShareHeader } from './envelope.ts';
-import { EPOCH_COMMIT_STATEMENT_FORMAT, type Wallet, type WalletState } from './epochs.ts';
+import { EPOCH_COMMIT_STATEMENT_FORMAT, type Wallet, type WalletState } from './share-version-state.ts';
 import { parseNodeStatement } from './signed-node-statement.ts';
 
 type PublicHeader = Omit<ShareHeader, 'hash'>;

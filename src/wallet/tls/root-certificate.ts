@@ -8,7 +8,7 @@ import {
   generateSerialNumber,
   type X509Library,
 } from '../../core/x509.ts';
-import type { Wallet } from '../shares/epochs.ts';
+import type { Wallet } from '../shares/share-version-state.ts';
 import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
 
 /*

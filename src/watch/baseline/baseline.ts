@@ -7,7 +7,7 @@ import {
   AllIdentitiesUsageBaseline,
   allIdentitiesUsageBaselineSchema,
   type RequestSpike,
-} from './population-baseline.ts';
+} from './all-identities-usage-baseline.ts';
 
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;

@@ -10,7 +10,7 @@ import type { WatchFinding } from '../finding.ts';
 import type { FindingReporter, WatchRule } from '../rule.ts';
 import { UsageBaseline } from './baseline.ts';
 import type { RequestKind } from './request-kinds.ts';
-import type { RequestSpike } from './population-baseline.ts';
+import type { RequestSpike } from './all-identities-usage-baseline.ts';
 
 const RULE = 'spike';
 /** One that stands out for longer is the same alert. */

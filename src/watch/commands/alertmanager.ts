@@ -1,7 +1,7 @@
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { CommandContext } from '../../cli/command-context.ts';
-import type { AuditWatchConfig } from '../../config/watch.ts';
+import type { AuditWatchConfig } from '../../config/audit-watch.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { readSecretFile, readTextFile } from '../../core/files/files.ts';
 import { formatAlertJson } from '../alert-format.ts';

@@ -1,7 +1,7 @@
 import type { Config } from '../../config/config.ts';
 import { resolveMpcNodeAuth } from '../../config/wallets.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { buildMpcNodeVaultResources } from '../../wallet/setup/node-vault-resources.ts';
+import { buildMpcNodeVaultResources } from '../../wallet/setup/mpc-node-vault-resources.ts';
 import type { WatchRuleContext } from '../create-rules.ts';
 
 /** `quorate db setup` names what it makes so, whatever its file says. */

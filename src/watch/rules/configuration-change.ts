@@ -8,7 +8,7 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { ConfigurationChangeKind } from './vault-path-categories.ts';
-import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {

@@ -1,4 +1,4 @@
-import type { CustomAlertRule } from '../../config/watch.ts';
+import type { CustomAlertRule } from '../../config/audit-watch.ts';
 import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
 import { compilePathPatterns } from '../path-pattern.ts';
 import {
@@ -11,7 +11,7 @@ import {
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 
 /**
  * A rule of `quorate.yaml`, which reports the requests for some paths.

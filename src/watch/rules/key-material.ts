@@ -1,6 +1,6 @@
 import { type AlertRuleTemplate, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
 import type { KeyMaterialRequestCategory } from './vault-path-categories.ts';
-import { createConfigChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {

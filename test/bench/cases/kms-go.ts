@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
-import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import { goProgram, NO_GO } from '../../support/go.ts';
 import type { Benchmark, Sample } from '../case.ts';
 import { median } from '../compare.ts';

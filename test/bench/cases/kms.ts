@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { openPkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
 import { startThrowawayCluster } from '../../../src/local-cluster/cluster.ts';

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildMpcNodeVaultResources } from '../../../src/wallet/setup/node-vault-resources.ts';
+import { buildMpcNodeVaultResources } from '../../../src/wallet/setup/mpc-node-vault-resources.ts';
 import { createKvShareStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { loginToPeer } from '../../../src/vault/auth/login.ts';

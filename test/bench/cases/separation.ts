@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { serialiseClusterPolicyExport } from '../../../src/separation/export-schema.ts';
+import { serialiseClusterPolicyExport } from '../../../src/separation/cluster-policy-export-schema.ts';
 import { MadeUpCluster, rule } from '../../separation/synthetic-cluster.ts';
 import type { Benchmark } from '../case.ts';
 import { processSide } from '../process-side.ts';

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { testAutoUnsealEncryption } from '../../../src/ceremony/rotation/seal-encryption-check.ts';
+import { testAutoUnsealEncryption } from '../../../src/ceremony/rotation/check-seal-can-encrypt.ts';
 import { PEER_FILES, replaceSealStanzas } from '../../../src/local-cluster/cluster-files.ts';
 import { administrate, handIn, invitationTo, joinWith, layApart, tryToJoin } from '../../support/remote-custodians.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';

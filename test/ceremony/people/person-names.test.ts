@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { isSafeRelativePath } from '../../../src/ceremony/record/folder.ts';
 import { toSignatureFileBaseName } from '../../../src/ceremony/record/participants.ts';
-import { slugifyPersonName, personNameSchema } from '../../../src/ceremony/engine/script-schema.ts';
+import { slugifyPersonName, personNameSchema } from '../../../src/ceremony/engine/ceremony-script-schema.ts';
 
 const NAMES = [
   'प्रिया शर्मा',

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { codeOf } from '../../support/errors.ts';
 

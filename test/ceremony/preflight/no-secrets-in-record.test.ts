@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CeremonyCluster } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import { assertNoSecretsInRecordedSettings } from '../../../src/ceremony/preflight/no-secrets-in-record.ts';
-import type { BaseCeremonyScript } from '../../../src/ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../../../src/ceremony/engine/ceremony-script-schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 

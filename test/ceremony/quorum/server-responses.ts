@@ -1,5 +1,5 @@
 import { beforeAll, expect, it } from 'vitest';
-import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/server-key-operation.ts';
+import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/key-operation-client.ts';
 import { cancelRootGeneration, readRootGenerationStatus } from '../../../src/ceremony/root-generation/attempt.ts';
 import { generateOtp } from '../../../src/ceremony/root-generation/otp.ts';
 import { RotationOperation } from '../../../src/ceremony/rotation/rotation-api.ts';

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { listCeremonyKinds } from '../../../src/ceremony/engine/kind-registry.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/engine/ceremony-kind-registry.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { groupChecksByPhase } from '../../../src/ceremony/record/report-checks.ts';
+import { groupChecksByPhase } from '../../../src/ceremony/record/report-check-results.ts';
 import { summariseCeremony } from '../../../src/ceremony/record/report-summary.ts';
 import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { markup } from '../../../src/core/html.ts';

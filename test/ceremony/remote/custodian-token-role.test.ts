@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony/remote/custodian-token-role.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';

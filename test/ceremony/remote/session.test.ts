@@ -17,11 +17,11 @@ import {
   createCeremonySessionSigningKey,
   type CeremonySessionSigningKey,
 } from '../../../src/ceremony/remote/session-signing-key.ts';
-import { writeExchangeFolderFile } from '../../../src/ceremony/remote/exchange-folder.ts';
+import { writeExchangeFolderFile } from '../../../src/ceremony/remote/shared-message-folder.ts';
 import {
   renderCeremonyStatusMessage,
   type CeremonyStatusMessage,
-} from '../../../src/ceremony/remote/status-message.ts';
+} from '../../../src/ceremony/remote/ceremony-status-message.ts';
 import {
   buildRequestToJoinShareQueue,
   ShareSubmissionQueue,

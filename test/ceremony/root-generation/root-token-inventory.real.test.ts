@@ -1,7 +1,7 @@
 // Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
 import { listRootTokens } from '../../../src/ceremony/root-generation/root-token-inventory.ts';
-import { countRootTokens } from '../../../src/ceremony/kinds/init/break-glass.ts';
+import { countRootTokens } from '../../../src/ceremony/kinds/init/verify-break-glass-access.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';

@@ -10,7 +10,7 @@ import {
   parseCustodianEnrollmentFile,
   renderCustodianEnrollmentFile,
   createRosterFromEnrollments,
-} from '../../../src/ceremony/roster/enrollment-files.ts';
+} from '../../../src/ceremony/roster/custodian-enrollment.ts';
 import {
   canReplaceRoster,
   identifyShare,

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createRosterForNewShares, renderRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { signRoster, getRosterSignatureFolder, verifyRoster } from '../../../src/ceremony/roster/signatures.ts';
-import { slugifyPersonName } from '../../../src/ceremony/engine/script-schema.ts';
+import { slugifyPersonName } from '../../../src/ceremony/engine/ceremony-script-schema.ts';
 import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { createSshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
 import { entry, sampleRoster } from './samples.ts';

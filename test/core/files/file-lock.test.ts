@@ -9,7 +9,7 @@ import { openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts'
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { makeWorld } from '../../wallet/shares/simulated-wallet.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
 const busy = (): QuorateError => new QuorateError('node-busy', 'another is at it');
 const calm = { patience: 60_000, busy };

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { FindingJson } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/diagnostic-finding.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { startDatabaseProxy } from '../../support/database-proxy.ts';
 import { ADMIN, doctorFor } from '../../support/doctor.ts';

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MongoClient } from 'mongodb';
 import { expect, it } from 'vitest';
-import type { FindingJson } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/diagnostic-finding.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { credentialOf } from '../../support/credential.ts';

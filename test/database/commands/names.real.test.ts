@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
-import { createIdentifierQuoter } from '../../../src/database/drivers/database.ts';
+import { createIdentifierQuoter } from '../../../src/database/drivers/driver-interface.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { doctorFor } from '../../support/doctor.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls } from '../../../src/database/doctor/ttl-checks.ts';
-import { type Finding, toFindingJson } from '../../../src/core/finding.ts';
+import { type Finding, toFindingJson } from '../../../src/core/diagnostic-finding.ts';
 
 const lease = (ttl: number) => ({
   ...{ id: 'database/creds/a/b', issued: '2027-01-12T10:04:31Z', renewed: undefined, ttl, renewable: true },

@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { DatabaseAddress } from '../../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../../src/database/drivers/driver-interface.ts';
 import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { Secret } from '../../../src/core/secret.ts';

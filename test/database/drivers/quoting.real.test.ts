@@ -1,7 +1,7 @@
 // Servers: none
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { createIdentifierQuoter } from '../../../src/database/drivers/database.ts';
+import { createIdentifierQuoter } from '../../../src/database/drivers/driver-interface.ts';
 import { sharedMariadb } from '../../support/mariadb.ts';
 import { sharedPostgres } from '../../support/postgres.ts';
 

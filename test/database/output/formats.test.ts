@@ -1,7 +1,7 @@
 import { parseEnv } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type CredentialFields, DATABASE_ENV_PRESETS } from '../../../src/database/output/fields.ts';
+import { type CredentialFields, DATABASE_ENV_PRESETS } from '../../../src/database/output/credential-fields.ts';
 import { renderCredentialText, type CredentialTextFormat } from '../../../src/database/output/formats.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
 

@@ -4,12 +4,12 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { createCredentialFolder } from '../../../src/database/output/credential-files.ts';
-import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
+import { assertNoConflictingMyCnf } from '../../../src/database/output/conflicting-client-settings.ts';
 import {
   type CredentialFields,
   DATABASE_ENV_PRESETS,
   buildCredentialVariables,
-} from '../../../src/database/output/fields.ts';
+} from '../../../src/database/output/credential-fields.ts';
 import { renderCredentialText } from '../../../src/database/output/formats.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import mysql from 'mysql2/promise';
 import { describe, expect, it } from 'vitest';
 import { databaseConnector } from '../../../src/database/drivers/connector.ts';
-import type { FindingJson } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/diagnostic-finding.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { type BrokerOptions, sharedBroker } from '../../support/broker.ts';
 import { credentialOf, revokeLease } from '../../support/credential.ts';

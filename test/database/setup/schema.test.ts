@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { parseYamlDocument, renderYaml } from '../../../src/core/documents/yaml.ts';
 import { databaseAuthRolesSchema, databaseSetupSchema } from '../../../src/database/setup/schema.ts';
-import { buildDatabaseAuthRoles } from '../../../src/database/setup/resources.ts';
+import { buildDatabaseAuthRoles } from '../../../src/database/setup/build-vault-resources.ts';
 import { buildAuthResources } from '../../../src/vault/setup/auth-roles.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 

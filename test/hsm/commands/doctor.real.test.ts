@@ -4,7 +4,7 @@ import { chmod, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/pro
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, it } from 'vitest';
-import type { FindingJson } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/diagnostic-finding.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
 import { writeRaftDisk } from '../../support/raft-disk.ts';

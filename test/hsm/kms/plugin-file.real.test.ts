@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { chmod, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import { type InstalledPlugin, installPlugin } from '../../../src/hsm/kms/install.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { installed, launched, oneToken, sealTokens } from '../../support/kms.ts';

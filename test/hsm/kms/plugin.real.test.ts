@@ -1,7 +1,7 @@
 // Servers: openbao (the free edition of Vault has no HSM seals)
 import { readdir, readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { encodeProtobuf } from '../../../src/core/protobuf.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

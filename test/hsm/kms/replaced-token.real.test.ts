@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { checkRunningPlugins } from '../../../src/hsm/check-plugin.ts';
-import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { encodeSetConfigRequest } from '../../../src/hsm/kms/protobuf-messages.ts';
 import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
@@ -29,7 +29,7 @@ import {
 import { expectServing } from '../../support/recovery-page.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { toFindingJson } from '../../../src/core/finding.ts';
+import { toFindingJson } from '../../../src/core/diagnostic-finding.ts';
 
 /* Names that stay while what they name is another: an HSM that was replaced, a key that was made again, one token twice. */
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import type { BlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 // Servers: openbao (the free edition of Vault has no HSM seals)
 import { readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, expect, it } from 'vitest';
-import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/plugin-client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import type { BlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 import {

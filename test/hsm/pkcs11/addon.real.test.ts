@@ -26,7 +26,7 @@ it('says program-missing where neither copy loads', async () => {
     const source = join(import.meta.dirname, '../../../src');
     for (const part of ['core/platform', 'hsm/pkcs11']) await mkdir(join(folder, 'src', part), { recursive: true });
     for (const file of [
-      'core/build.ts',
+      'core/package-info.ts',
       'core/omit-undefined.ts',
       'core/errors.ts',
       'core/platform/system.ts',

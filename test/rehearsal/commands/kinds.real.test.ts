@@ -1,7 +1,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { listCeremonyKinds } from '../../../src/ceremony/engine/kind-registry.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/engine/ceremony-kind-registry.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

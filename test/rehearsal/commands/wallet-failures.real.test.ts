@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { PACKAGE_FOLDER } from '../../../src/core/build.ts';
+import { PACKAGE_FOLDER } from '../../../src/core/package-info.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { markedServer } from '../../support/marked-server.ts';
 import { waitUntilNoProcessIn } from '../../support/processes.ts';

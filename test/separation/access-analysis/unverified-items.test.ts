@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { checkPolicyExportAges } from '../../../src/separation/access-analysis/incomplete-export-checks.ts';
+import { checkPolicyExportAges } from '../../../src/separation/access-analysis/policy-export-completeness.ts';
 import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
-import type { WalletTopology } from '../../../src/separation/wallet-topology.ts';
+import type { WalletTopology } from '../../../src/separation/key-share-locations.ts';
 import { euAndUs, goldOn } from '../synthetic-cluster.ts';
 
 /** asmith reads one share, and alice.smith the other. */

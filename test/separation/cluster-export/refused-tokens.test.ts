@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { ExportedEntity, ExportedTokenMetadata } from '../../../src/separation/export-schema.ts';
+import type { ExportedEntity, ExportedTokenMetadata } from '../../../src/separation/cluster-policy-export-schema.ts';
 import { omitTokensOfDeletedEntities } from '../../../src/separation/cluster-export/deleted-entity-tokens.ts';
 
 const token = (accessor: string, entity?: string): ExportedTokenMetadata => ({

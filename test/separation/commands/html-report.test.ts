@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { renderSeparationHtml } from '../../../src/separation/commands/html-report.ts';
 import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
-import type { WalletTopology } from '../../../src/separation/wallet-topology.ts';
+import type { WalletTopology } from '../../../src/separation/key-share-locations.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule } from '../synthetic-cluster.ts';
 
 const NASTY = `<script>alert(1)</script>"'&\u202e`;

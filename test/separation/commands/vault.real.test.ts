@@ -2,7 +2,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { ClusterPolicyExport } from '../../../src/separation/export-schema.ts';
+import type { ClusterPolicyExport } from '../../../src/separation/cluster-policy-export-schema.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
 import { PASSWORD } from '../../support/password.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import type { WalletStatus } from '../../../src/wallet/shares/status.ts';
-import type { WalletLossTolerance } from '../../../src/wallet/shares/loss-tolerance.ts';
+import type { WalletLossTolerance } from '../../../src/wallet/shares/share-loss-tolerance.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { type SoftHsm, softHsm } from '../../support/softhsm.ts';

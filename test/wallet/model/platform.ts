@@ -9,14 +9,14 @@ import {
   computeWalletState,
   type Wallet,
   type WalletState,
-} from '../../../src/wallet/shares/epochs.ts';
+} from '../../../src/wallet/shares/share-version-state.ts';
 import {
   mergeVerifiedEpochStatements,
   addEpochStatementsToList,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
-import type { MpcNode } from '../../../src/wallet/shares/node-interfaces.ts';
+import type { MpcNode } from '../../../src/wallet/shares/mpc-node-types.ts';
 import { selectEpochStatementsToCopy } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';

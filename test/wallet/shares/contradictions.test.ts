@@ -7,7 +7,7 @@ import {
   SHARE_STAGED_STATEMENT_FORMAT,
   type EpochStatementType,
   computeWalletState,
-} from '../../../src/wallet/shares/epochs.ts';
+} from '../../../src/wallet/shares/share-version-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import {
@@ -17,7 +17,7 @@ import {
 } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
 const NAMES = ['east', 'north', 'south'] as const;
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
 import { createKvShareStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { committedDisk, makeWorld } from './simulated-wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { MAX_STORED_SHARE_VERSIONS } from '../../../src/wallet/shares/stage-new-share.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { computeWalletState, type Wallet } from '../../../src/wallet/shares/share-version-state.ts';
 import { copyOf, makeWorld, type WorldNode } from './simulated-wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
 function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north', 'south']) {
   const world = makeWorld(names);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
 import {
   mergeVerifiedEpochStatements,
   countMissingEpochStatements,
@@ -9,7 +9,7 @@ import {
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { collectEpochStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import { makeWorld } from './simulated-wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
 const setUp = () => makeWorld(['north', 'south']);
 

@@ -6,7 +6,7 @@ import {
   encryptShareEnvelope,
   SHARE_ENVELOPE_FORMAT,
 } from '../../../src/wallet/shares/envelope.ts';
-import { SHARE_STAGED_STATEMENT_FORMAT } from '../../../src/wallet/shares/epochs.ts';
+import { SHARE_STAGED_STATEMENT_FORMAT } from '../../../src/wallet/shares/share-version-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import {
   parseNodeStatement,
@@ -14,7 +14,7 @@ import {
   serialiseNodeStatement,
 } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './simulated-wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 const text = (share: string): Uint8Array => new TextEncoder().encode(share);

@@ -1,5 +1,5 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares/epochs.ts';
+import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares/share-version-state.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
@@ -8,7 +8,7 @@ import {
   addEpochStatementsToList,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/node-interfaces.ts';
+import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/mpc-node-types.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import {

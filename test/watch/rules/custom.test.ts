@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { CustomAlertRule, AlertSuppressionRule } from '../../../src/config/watch.ts';
+import type { CustomAlertRule, AlertSuppressionRule } from '../../../src/config/audit-watch.ts';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { createAlertExceptionMatcher } from '../../../src/watch/alert-exceptions.ts';
 import type { WatchFinding } from '../../../src/watch/finding.ts';

@@ -2,7 +2,7 @@ import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
+import { openApiKeyClientForRole } from '../../open-api-key-client.ts';
 import {
   parseApiKeyOwner,
   parseNetworkOptions,

@@ -11,9 +11,9 @@ import {
   UNREADABLE_LOG_HINT,
 } from '../../../vault/audit/read.ts';
 import { type ApiKey, filterExpiringApiKeys, listReplacedApiKeysToRevoke, type AuthRoleRef } from '../../secret-ids.ts';
-import { openApiKeyClientsForAllRoles, openApiKeyClientForRole } from '../../load-access-key-manager.ts';
-import type { RoleApiKeyClient } from '../../access-key-manager.ts';
-import { isApiKeyUnusedInAuditLogs, readApiKeyUsage, type ApiKeyLastUse } from '../../access-key-last-use.ts';
+import { openApiKeyClientsForAllRoles, openApiKeyClientForRole } from '../../open-api-key-client.ts';
+import type { RoleApiKeyClient } from '../../api-key-client-interface.ts';
+import { isApiKeyUnusedInAuditLogs, readApiKeyUsage, type ApiKeyLastUse } from '../../api-key-last-use.ts';
 import { apiKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;

@@ -8,7 +8,7 @@ import { isTokenLike } from '../../../core/secret-detection.ts';
 import { createFileSink } from '../../../core/files/secret-file-writer.ts';
 import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
 import { type ApiKey, getCappedTtlSeconds, type IssuedApiKey, type AuthRoleRef } from '../../secret-ids.ts';
-import type { RoleApiKeyClient } from '../../access-key-manager.ts';
+import type { RoleApiKeyClient } from '../../api-key-client-interface.ts';
 
 export const authMountOption = {
   mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },

@@ -4,7 +4,7 @@ import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { listReplacedApiKeysToRevoke } from '../../secret-ids.ts';
-import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
+import { openApiKeyClientForRole } from '../../open-api-key-client.ts';
 import { authMountOption, parseAuthRole } from './options.ts';
 
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */

@@ -6,7 +6,7 @@ import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
 import type { ApiKey, ApiKeyRequest } from '../../secret-ids.ts';
-import { openApiKeyClientForRole } from '../../load-access-key-manager.ts';
+import { openApiKeyClientForRole } from '../../open-api-key-client.ts';
 import {
   parseApiKeyOwner,
   apiKeyToJson,

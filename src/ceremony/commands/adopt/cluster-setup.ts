@@ -4,7 +4,7 @@ import {
   buildAdoptPolicyRules,
   type CeremonyPrerequisites,
   PEER_DISCOVERY_POLICY_RULES,
-} from '../../adopt/prerequisites.ts';
+} from '../../adopt/ceremony-prerequisites.ts';
 import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { ensureSecretIdFile } from '../../kinds/init/approle.ts';
 import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
@@ -15,7 +15,7 @@ import { applyResourceChanges } from '../../../vault/setup/apply.ts';
 import { type ResourceChange, diffResources } from '../../../vault/setup/diff.ts';
 import { renderPolicyHcl, type VaultResource } from '../../../vault/setup/resource.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
-import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { AppRoleWithRejectedCredentials } from './detect-rejected-approle.ts';
 import type { AdministratorSession } from './select-cluster.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';

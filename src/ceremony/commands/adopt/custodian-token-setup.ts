@@ -3,7 +3,7 @@ import type { AuthSettings } from '../../../config/auth-methods.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { VaultResource } from '../../../vault/setup/resource.ts';
-import type { CeremonyPrerequisites } from '../../adopt/prerequisites.ts';
+import type { CeremonyPrerequisites } from '../../adopt/ceremony-prerequisites.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
 import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from '../../remote/custodian-token-role.ts';
 import { askWhetherCustodiansAreRemote } from '../remote-custodians-option.ts';

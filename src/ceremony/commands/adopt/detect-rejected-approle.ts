@@ -1,5 +1,5 @@
 import type { AuthSettings } from '../../../config/auth-methods.ts';
-import type { CeremonyAppRole } from '../../adopt/prerequisites.ts';
+import type { CeremonyAppRole } from '../../adopt/ceremony-prerequisites.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';

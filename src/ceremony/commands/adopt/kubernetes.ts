@@ -11,7 +11,7 @@ import { isTokenLike } from '../../../core/secret-detection.ts';
 import { readVaultVariable } from '../../../vault/cluster/environment-variables.ts';
 import { readCurrentKubeContext } from '../../../vault/kubernetes/kubectl.ts';
 import type { Peer, PeerSession } from '../../../vault/cluster/peer.ts';
-import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import { getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
 
 /** Matches the servers and the StatefulSet of both Helm charts, and neither the agent injector nor the CSI provider. */
 const CHART_SELECTOR = 'app.kubernetes.io/name in (vault,openbao)';

@@ -6,11 +6,11 @@ import { extractAddressHost, sanitiseConfigName } from '../../adopt/cluster-memb
 import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
 import type { KubernetesConfig } from '../../../config/kubernetes.ts';
-import type { ConfigDraft } from '../../../cli/connect-cluster/config-draft.ts';
+import type { ConfigDraft } from '../../../cli/connect-cluster/draft-quorate-yaml.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
-import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
 
 interface AdoptTargetOptions extends KubernetesOptionValues {

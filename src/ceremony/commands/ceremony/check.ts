@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
 import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
-import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { readTextFile } from '../../../core/files/files.ts';
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
@@ -10,7 +10,7 @@ import { defineCommand } from '../../../cli/command.ts';
 import { type PreflightFinding, serialisePreflightFinding } from '../../preflight/findings.ts';
 import { sha256 } from '../../record/line-format.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { isErrorFinding } from '../../../core/finding.ts';
+import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
 export const command = defineCommand({
@@ -41,7 +41,7 @@ export const command = defineCommand({
     const path = resolve(context.cwd, file);
     const [{ loadCeremonyScript, checkCeremonyScriptPublicKeys }, tools, policy, { digestToPgpWords }] =
       await Promise.all([
-        import('../../engine/load-script.ts'),
+        import('../../engine/load-ceremony-script.ts'),
         createCeremonyDependencies(context),
         context.policy(),
         import('../../record/pgp-word-list.ts'),

@@ -6,7 +6,7 @@ export const command = defineCommand({
   options: {},
   examples: [{ command: 'quorate ceremony list', text: 'lists the kinds of ceremony' }],
   async run({ output }) {
-    const { listCeremonyKinds } = await import('../../engine/kind-registry.ts');
+    const { listCeremonyKinds } = await import('../../engine/ceremony-kind-registry.ts');
     const kinds = listCeremonyKinds();
     const width = Math.max(...kinds.map(({ name }) => name.length)) + 3;
     output.result(kinds, () =>

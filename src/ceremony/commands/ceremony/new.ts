@@ -21,7 +21,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [kind = '']) {
     const [{ loadCeremonyKind }, { readCeremonyTemplate }, { writeNewFile }] = await Promise.all([
-      import('../../engine/kind-registry.ts'),
+      import('../../engine/ceremony-kind-registry.ts'),
       import('../../../core/files/ceremony-templates.ts'),
       import('../../../core/files/files.ts'),
     ]);

@@ -3,7 +3,7 @@ import { copyFile, constants } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import type { AuthSettings } from '../../../config/auth-methods.ts';
 import type { InitScript } from '../../kinds/init/script.ts';
-import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { readTextFile } from '../../../core/files/files.ts';
@@ -48,7 +48,7 @@ export async function runPostInitSetup(
 
   const login = (script as InitScript)['ceremony-login'];
   if (login === undefined) return free ? { roster: place } : {};
-  const { buildCeremonyAuthSettings } = await import('../../kinds/init/auth-schema.ts');
+  const { buildCeremonyAuthSettings } = await import('../../kinds/init/auth-method-schema.ts');
   const config = await context.config();
   const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';

@@ -1,10 +1,10 @@
 import type { PgpKeysByOwner } from '../../shares/pgp-keys.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
-import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-script.ts';
+import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-ceremony-script.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { createCeremonyDependencies } from '../../cli/common-options.ts';
-import { createLazyTemporaryServerLauncher } from './temporary-servers.ts';
-import { createLazyMpcNodeLoader } from './load-wallet-node.ts';
+import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
+import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */

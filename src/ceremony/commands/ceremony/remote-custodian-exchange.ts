@@ -21,7 +21,7 @@ import {
   hashEncodedCustodianReceipt,
 } from '../../remote/custodian-receipt.ts';
 import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
-import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/exchange-folder.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/shared-message-folder.ts';
 import { isRequestToJoinShareQueue, SHARE_QUEUE_REQUEST_FILE_SUFFIX } from '../../remote/share-submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';

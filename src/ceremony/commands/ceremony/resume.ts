@@ -34,7 +34,7 @@ export const command = defineCommand({
       { readRecord },
       { runCeremonyWithSummary },
     ] = await Promise.all([
-      import('../../engine/load-script.ts'),
+      import('../../engine/load-ceremony-script.ts'),
       import('../../record/events.ts'),
       import('../../record/folder.ts'),
       import('../../record/read.ts'),

@@ -5,7 +5,7 @@ import { requiresCustodianTokens } from '../../remote/create-invitation.ts';
 import {
   revokeCustodianTokensByAccessor,
   listCustodianTokenAccessors,
-} from '../../remote/automatic-custodian-tokens.ts';
+} from '../../remote/auto-issue-custodian-tokens.ts';
 import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../remote/custodian-token-role.ts';
 import { deleteCustodianTokenPolicyAndRoles, createCustodianTokenIssuer } from '../../remote/custodian-tokens.ts';
 import type { CeremonyEnvironment } from '../../engine/engine.ts';

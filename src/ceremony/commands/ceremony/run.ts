@@ -24,7 +24,7 @@ export const command = defineCommand({
     const path = resolve(context.cwd, file);
     const scriptFolder = dirname(path);
     const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
-      import('../../engine/load-script.ts'),
+      import('../../engine/load-ceremony-script.ts'),
       import('./summary.ts'),
     ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../engine/engine.ts';
-import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
 import type { CeremonyAdminSession, CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { ExternalPrograms } from '../../../core/programs/external-programs.ts';
@@ -18,10 +18,10 @@ import {
   assertNamespaceSealStatusReadable,
 } from './resolve-cluster-or-namespace.ts';
 import type { RemoteCustodianExchange } from './remote-custodian-exchange.ts';
-import { installNewRoster } from './install-roster.ts';
+import { installNewRoster } from './update-custodian-roster-file.ts';
 import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
-import { createLazyTemporaryServerLauncher } from './temporary-servers.ts';
-import { createLazyMpcNodeLoader } from './load-wallet-node.ts';
+import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
+import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../memory-swap-warning.ts';

@@ -27,7 +27,7 @@ export async function runCeremonyWithSummary(context: CommandContext, options: C
   const outcome = await runOrResumeCeremony(context, { ...options, onFolder }).catch(async (error: unknown) => {
     const isStopped = isQuorateError(error) && CUSTODIAN_STOP_CODES.has(error.code);
     if (isStopped && folder !== undefined && options.values.remote === undefined) {
-      await (await import('./remote-resume-hint.ts')).printRemoteResumeCommand(context, folder);
+      await (await import('./print-remote-resume-command.ts')).printRemoteResumeCommand(context, folder);
     }
     throw error;
   });

@@ -3,7 +3,7 @@ import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { openAuditLogsFromArguments } from '../../../vault/audit/read.ts';
-import { RecordedCeremonies } from '../../record/audit/recorded-ceremonies.ts';
+import { RecordedCeremonies } from '../../record/audit/load-ceremony-records.ts';
 import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../../record/audit/verify.ts';
 import type { RecordLocation } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';

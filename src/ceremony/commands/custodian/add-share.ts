@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
-import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/paper-copy.ts';
+import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/share-paper-copy.ts';
 import { matchesRosterEntry, readCustodianShareStore } from '../../custodian/share-store.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';

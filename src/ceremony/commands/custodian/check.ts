@@ -9,7 +9,7 @@ import {
   type CeremonyScriptCustodianEntry,
 } from '../../custodian/ceremony-script-entry.ts';
 import { toSignatureFileBaseName } from '../../record/participants.ts';
-import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
+import { slugifyPersonName, personNameSchema } from '../../engine/ceremony-script-schema.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { exportSshKeyFromPgpKey } from '../../../core/openpgp/custodian-key.ts';
 import { EXIT, QuorateError, rethrowUnlessQuorateError } from '../../../core/errors.ts';

@@ -5,10 +5,10 @@ import {
   parseCustodianEnrollmentFile,
   renderCustodianEnrollmentFile,
   createRosterFromEnrollments,
-} from '../../roster/enrollment-files.ts';
+} from '../../roster/custodian-enrollment.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { slugifyPersonName } from '../../engine/script-schema.ts';
+import { slugifyPersonName } from '../../engine/ceremony-script-schema.ts';
 import { parseShare } from '../../shares/share.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';

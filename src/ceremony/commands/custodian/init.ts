@@ -8,7 +8,7 @@ import {
   createCeremonyScriptCustodianEntry,
   renderCeremonyScriptCustodianEntry,
 } from '../../custodian/ceremony-script-entry.ts';
-import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
+import { slugifyPersonName, personNameSchema } from '../../engine/ceremony-script-schema.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { renderSharePaperCopy } from '../../custodian/paper-copy.ts';
+import { renderSharePaperCopy } from '../../custodian/share-paper-copy.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { writeNewFileWithCallback, readFileWithLimit } from '../../../core/files/files.ts';

@@ -20,7 +20,7 @@ import { writeNewFileWithCallback, readTextFile } from '../../../core/files/file
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import { recordPlannedVaultChanges } from '../../../cli/record-setup-changes.ts';
+import { recordPlannedVaultChanges } from '../../../cli/record-planned-vault-changes.ts';
 
 const DEFAULT_TICKET_TTL_MINUTES = 120;
 const MAX_WRAP_TTL_MINUTES = 60;

@@ -1,11 +1,11 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
-import { applyCeremonyScriptApiWrites } from '../../plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE } from '../../remote/custodian-token-role.ts';
-import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from './break-glass.ts';
-import type { CeremonyAuthConfig } from './auth-schema.ts';
+import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from './verify-break-glass-access.ts';
+import type { CeremonyAuthConfig } from './auth-method-schema.ts';
 import {
   type CachedCeremonyPassword,
   logInWithCeremonyCredentials,

@@ -7,10 +7,10 @@ import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
 import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
-import { applyCeremonyScriptApiWrites } from '../../plan/script-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
-import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-schema.ts';
+import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-method-schema.ts';
 
 /** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
 export class CachedCeremonyPassword {

@@ -5,7 +5,7 @@ import type { InitResponse, Peer } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { decodeEncryptedShare, writeIssuedShareFiles } from '../../shares/save-issued-shares.ts';
 import { type PgpKeysByOwner, requirePgpKey } from '../../shares/pgp-keys.ts';
-import { slugifyPersonName } from '../../engine/script-schema.ts';
+import { slugifyPersonName } from '../../engine/ceremony-script-schema.ts';
 import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 

@@ -1,9 +1,9 @@
 import { type PreflightFinding, preflightNotice } from '../../preflight/findings.ts';
-import type { ApiWrite } from '../../plan/script-api-writes.ts';
+import type { ApiWrite } from '../../plan/apply-vault-api-writes.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
 import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from '../../remote/custodian-token-role.ts';
-import type { CeremonyAuthConfig } from './auth-schema.ts';
+import type { CeremonyAuthConfig } from './auth-method-schema.ts';
 import type { InitScript } from './script.ts';
 
 /** The effects of `remote-custodians` in an init script. */

@@ -4,7 +4,7 @@ import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../../vault/responses/parse.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
-import { isBreakGlassVerified } from './break-glass.ts';
+import { isBreakGlassVerified } from './verify-break-glass-access.ts';
 import { readRootToken } from './initialise.ts';
 import type { InitScript } from './script.ts';
 

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { apiWriteSchema } from '../../plan/script-api-writes.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/script-schema.ts';
-import { ceremonyAuthSchema } from './auth-schema.ts';
+import { apiWriteSchema } from '../../plan/apply-vault-api-writes.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/ceremony-script-schema.ts';
+import { ceremonyAuthSchema } from './auth-method-schema.ts';
 
 /** The script of an init: who gets a share, what is written first, and which login remains. */
 export const initScriptSchema = v.strictObject({

@@ -9,8 +9,8 @@ import { selectPeersToUnseal, waitForNamespaceStandbys } from '../../unseal/sele
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../../unseal/wait-for-peers.ts';
 import { getIssuedSharePath } from './initialise.ts';
-import { unsealWhileJoiningPodsToRaft } from './raft-join-pods.ts';
-import { buildInitialRoster } from './roster.ts';
+import { unsealWhileJoiningPodsToRaft } from './join-kubernetes-pods-to-raft.ts';
+import { buildInitialRoster } from './write-custodian-roster.ts';
 import type { InitScript } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 

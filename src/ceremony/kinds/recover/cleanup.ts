@@ -5,7 +5,7 @@ import { RotationOperation } from '../../rotation/rotation-api.ts';
 import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from '../restore/cleanup.ts';
 import type { RecoverScript } from './script.ts';
-import { type FailedRotation, readFailedRotation } from './failed-rotation.ts';
+import { type FailedRotation, readFailedRotation } from './restore-after-failed-rotation.ts';
 
 /** Removes what the failed rotation has left in its snapshot. */
 export function cleanUpFailedRotationStep(script: RecoverScript, plan: SnapshotRestorePlan): CeremonyStep {

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { COMMON_CEREMONY_SCRIPT_FIELDS } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS } from '../../engine/ceremony-script-schema.ts';
 
 const path = v.pipe(v.string(), v.minLength(1), v.maxLength(1000));
 

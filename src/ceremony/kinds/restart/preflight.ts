@@ -9,10 +9,10 @@ import {
   checkEnoughCustodiansHaveSshKeys,
   runRotationPreflight,
 } from '../../rotation/preflight.ts';
-import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
+import { checkSealCanEncrypt } from '../../rotation/check-seal-can-encrypt.ts';
 import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
-import { isErrorFinding } from '../../../core/finding.ts';
+import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 /** Checks everything that can be known before the first peer is stopped. Changes nothing. */
 export async function runRestartPreflight(

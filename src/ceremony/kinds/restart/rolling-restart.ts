@@ -14,13 +14,13 @@ import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../
 import { acquireAndRecordLock } from '../../cluster/ceremony-lock-steps.ts';
 import { isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
-import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
+import { checkSealCanEncrypt } from '../../rotation/check-seal-can-encrypt.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { unsealRestartedPeer, diagnoseRestartedPeer } from './unseal-restarted-peer.ts';
 import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './restart-progress.ts';
 import { verifyUnsealShares } from './verify-shares.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
-import { isErrorFinding } from '../../../core/finding.ts';
+import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const MAX_STEP_DOWNS = 4;

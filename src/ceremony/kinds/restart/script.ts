@@ -5,7 +5,7 @@ import {
   singleLineTextSchema,
   peerNameSchema,
   restartCommandSchema,
-} from '../../engine/script-schema.ts';
+} from '../../engine/ceremony-script-schema.ts';
 
 export const DEFAULT_RESTART_TIMEOUT_SECONDS = 300;
 

@@ -3,7 +3,7 @@ import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
-import { runShareDrill } from '../../rotation/share-drill.ts';
+import { runShareDrill } from '../../rotation/test-shares-with-trial-rekey.ts';
 
 /**
  * Collects the current unseal shares into `held`, and tries them in a drill: an unsealed server accepts any text at

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { walletIdentifierSchema } from '../../../config/wallets.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, scriptFilePathSchema } from '../../engine/script-schema.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, scriptFilePathSchema } from '../../engine/ceremony-script-schema.ts';
 
 export const restoreMpcShareScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-share'),

@@ -10,14 +10,14 @@ import { chooseSnapshot, describeChosenSnapshot } from '../../snapshot/choose-sn
 import { fetchCurrentSnapshotMetadata, RAFT_SNAPSHOT_API_PATH } from '../../snapshot/download.ts';
 import type { SnapshotMetadata } from '../../snapshot/inspect.ts';
 import type { SnapshotFile } from '../../snapshot/load.ts';
-import { checkOldClusterStopped } from '../../snapshot/old-cluster-stopped-check.ts';
+import { checkOldClusterStopped } from '../../snapshot/check-original-cluster-stopped.ts';
 import { checkCanStartTemporaryServer } from '../../snapshot/recovery-mode.ts';
 import { FORCE_RESTORE_API_PATH } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { selectRestorePeer } from '../restore/snapshot-restore-plan.ts';
 import type { RestoreSnapshotScript } from './script.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
-import { isErrorFinding } from '../../../core/finding.ts';
+import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 /** About as much as a slow link carries within the listener's default `http_read_timeout`. */

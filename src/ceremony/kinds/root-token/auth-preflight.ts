@@ -11,7 +11,7 @@ import {
   explainEnablingUnauthenticatedAccess,
   findUnauthenticatedSession,
   UNAUTHENTICATED_CHECK_CODE,
-} from '../../root-generation/unauthenticated.ts';
+} from '../../root-generation/unauthenticated-endpoints.ts';
 
 const UNCHECKED =
   'Not checked without authentication: the ceremony lock, rotations in progress, the existing root tokens, and the plan against ' +

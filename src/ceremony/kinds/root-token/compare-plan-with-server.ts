@@ -5,7 +5,7 @@ import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { isPlanActionDone } from '../../plan/apply-root-token-plan.ts';
 import { diffPlanAgainstServer } from '../../plan/diff-against-server.ts';
 import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
-import { isErrorFinding } from '../../../core/finding.ts';
+import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 /** Shows and records the comparison of the plan with the server. @returns the first mismatch. */
 export async function comparePlanWithServer(

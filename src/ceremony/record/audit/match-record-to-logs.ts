@@ -1,12 +1,12 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type AuditedRequest, type AuditedKeyOperation, groupRequestsByKeyOperation } from './audited-requests.ts';
+import { type AuditedRequest, type AuditedKeyOperation, groupRequestsByKeyOperation } from './requests-in-audit-log.ts';
 import {
   matchesAuditedRequest,
   isRequestAfterCeremonyEnd,
   isWithinTimeWindow,
   type RecordedRequest,
   type RecordedCeremony,
-} from './recorded-requests.ts';
+} from './requests-in-ceremony-record.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { rethrowUnexpected } from '../../../core/errors.ts';
-import type { CeremonyKvMailbox } from '../kv-mailbox.ts';
-import { listExchangeFolderFiles, readExchangeFolderFile, writeExchangeFolderFile } from '../exchange-folder.ts';
-import { parseCeremonyStatusMessage } from '../status-message.ts';
+import type { CeremonyKvMailbox } from '../messages-via-vault-kv.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile, writeExchangeFolderFile } from '../shared-message-folder.ts';
+import { parseCeremonyStatusMessage } from '../ceremony-status-message.ts';
 import { CeremonyInvitationInbox, type SignedCeremonyInvitation } from './invitation-inbox.ts';
 
 /** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */

@@ -7,7 +7,7 @@ import type {
   QuorumOperationResult,
   QuorumOperation,
 } from '../../quorum/quorum-operation-types.ts';
-import { ServerKeyOperation } from '../../quorum/server-key-operation.ts';
+import { ServerKeyOperation } from '../../quorum/key-operation-client.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
 import { createActiveNodeClientForNamespace } from '../../unseal/select-peers.ts';

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
 import { type PeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import type { CeremonyInvitation } from '../invitation.ts';
 

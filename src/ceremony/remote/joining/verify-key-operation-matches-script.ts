@@ -2,7 +2,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { withActivePeerSession } from '../../cluster/active-node.ts';
-import { listCeremonyScriptCustodians } from '../../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../../engine/load-ceremony-script.ts';
 import { readRootGenerationStatus } from '../../root-generation/attempt.ts';
 import { RotationOperation } from '../../rotation/rotation-api.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/database.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/driver-interface.ts';
 import { readMongodbPrivileges, listMongodbSuperusers } from '../../mongodb-accounts.ts';
 import {
   formatHostAndPort,

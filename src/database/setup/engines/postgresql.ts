@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/database.ts';
-import { percentEncode } from '../../output/fields.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/driver-interface.ts';
+import { percentEncode } from '../../output/credential-fields.ts';
 import {
   formatHostAndPort,
   quoteSqlLiteral,

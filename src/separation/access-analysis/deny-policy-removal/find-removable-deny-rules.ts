@@ -9,11 +9,11 @@ import {
   parsePolicyRulePath,
   formatPlaceholderPath,
 } from '../path-patterns.ts';
-import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from '../access-steps.ts';
+import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from '../privilege-escalation-steps.ts';
 import type { SimulatedVaultToken, ClusterAccessModel } from '../cluster-model.ts';
 import { listTokensAfterPolicyRemoval } from './tokens-after-policy-removal.ts';
 import type { RemovablePolicyAttachment, PolicyRemovalRequest } from './policy-removal-requests.ts';
-import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './policy-attachment-routes.ts';
+import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './how-tokens-get-policies.ts';
 
 /** Editors with the same policies, which differ only in the values of their templates. */
 interface EditorClass {

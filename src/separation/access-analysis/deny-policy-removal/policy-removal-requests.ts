@@ -1,4 +1,4 @@
-import type { ExportedEntity, ExportedGroup } from '../../export-schema.ts';
+import type { ExportedEntity, ExportedGroup } from '../../cluster-policy-export-schema.ts';
 import { CAPABILITY_BITS } from '../../policy/parse.ts';
 import { listNameCaseVariants, listPolicyCaseVariants } from '../name-case-variants.ts';
 import {

@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { CAPABILITY_BITS } from '../../policy/parse.ts';
-import { predictEntityFromFirstLogin } from '../role-credentials.ts';
+import { predictEntityFromFirstLogin } from '../tokens-issued-by-roles.ts';
 import type { SimulatedVaultToken, ResolvedEntity, ClusterAccessModel } from '../cluster-model.ts';
 import type { RemovablePolicyAttachment } from './policy-removal-requests.ts';
-import type { PolicyAttachmentRoute } from './policy-attachment-routes.ts';
+import type { PolicyAttachmentRoute } from './how-tokens-get-policies.ts';
 
 /** A credential after some of its links were broken. */
 export interface TokenAfterPolicyRemoval {

@@ -25,10 +25,10 @@ import {
   getShareLocation,
   walletOptions,
 } from '../../cli/load-wallet.ts';
-import type { MpcNode } from '../../shares/node-interfaces.ts';
+import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { retry } from '../../../core/retry.ts';
-import { inlineWalletOptions, resolveNodeWallet } from '../shares/inline-wallet-options.ts';
+import { inlineWalletOptions, resolveNodeWallet } from '../shares/wallet-options-without-config-file.ts';
 
 const DEFAULT_WAIT_SECONDS = 300;
 
@@ -242,7 +242,7 @@ async function readMissingStateOptions(
   const file = values.acknowledgements;
   if (file === undefined) return { firstBoot: values['first-boot'] === true };
   const text = await readTextFile(resolve(context.cwd, file), 64 << 20);
-  const { publishedEpochStatementSchema } = await import('../../shares/epochs.ts');
+  const { publishedEpochStatementSchema } = await import('../../shares/share-version-state.ts');
   const schema = v.strictObject({
     wallet: v.literal(wallet),
     stores: v.record(v.string(), v.array(publishedEpochStatementSchema)),

@@ -6,7 +6,7 @@ import { formatTable } from '../../../core/text-layout.ts';
 import { Secret } from '../../../core/secret.ts';
 import { isFolderOnTmpfs } from '../../shares/exec-with-shares.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
-import { resolveNodeWallet } from '../shares/inline-wallet-options.ts';
+import { resolveNodeWallet } from '../shares/wallet-options-without-config-file.ts';
 import {
   type WalletWithConfig,
   resolveNodeName,

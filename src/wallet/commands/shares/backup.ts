@@ -13,7 +13,7 @@ import {
   loadMpcNodeAndLogIn,
   walletArgument,
   warnIfBackupOnSameDisk,
-} from '../../cli/load-mpc-node.ts';
+} from '../../cli/load-mpc-node-config-and-keys.ts';
 import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
 
 /** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */

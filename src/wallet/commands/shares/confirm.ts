@@ -4,9 +4,9 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { mayContainSecret } from '../../../core/secret-detection.ts';
-import { manualConfirmationSchema, type Wallet } from '../../shares/epochs.ts';
+import { manualConfirmationSchema, type Wallet } from '../../shares/share-version-state.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
-import type { MpcNode } from '../../shares/node-interfaces.ts';
+import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { confirmEpoch, type TestSignatureOrManualConfirmation } from '../../shares/confirm-and-retire-epochs.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
 import {
@@ -15,9 +15,9 @@ import {
   reportRefreshProgress,
   waitForRefreshOption,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { parseShareEpoch } from './report-staged-share.ts';
-import { resolveNodeWallet } from './inline-wallet-options.ts';
+import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 const options = {
   ...nodeCommandOptions,

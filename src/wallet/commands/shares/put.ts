@@ -19,8 +19,8 @@ import {
 import { type ShareToStage, stageShare } from '../../shares/stage-new-share.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
 import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/load-mpc-node.ts';
-import { resolveNodeWallet } from './inline-wallet-options.ts';
+import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
+import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 const options = {
   ...nodeCommandOptions,

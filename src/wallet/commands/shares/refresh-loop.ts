@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/epochs.ts';
+import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/share-version-state.ts';
 import { readNodeWalletState } from '../../shares/node-state.ts';
 import {
   type RefreshStepResult,
@@ -11,11 +11,11 @@ import {
   type PendingShareRefreshPhase,
 } from '../../shares/refresh-steps.ts';
 import { findShareLossError } from '../../shares/stored-share.ts';
-import type { MpcNode } from '../../shares/node-interfaces.ts';
+import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';
-import { listNodesKeepingPreviousShare } from '../../shares/epoch-confirmation-checks.ts';
+import { listNodesKeepingPreviousShare } from '../../shares/refresh-confirmation-checks.ts';
 import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;

@@ -3,14 +3,14 @@ import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { abandonRefreshOrLostShare } from '../../shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../shares/abandon-refresh.ts';
 import { isVerifiableScheme } from '../../shares/feldman-commitment.ts';
 import {
   isRefreshAbandonedOrContradicted,
   type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
-} from '../../shares/epochs.ts';
+} from '../../shares/share-version-state.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
 import { copyEpochStatementsBetweenStores } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
@@ -22,12 +22,12 @@ import {
   sleepUnlessCancelled,
   reportRefreshProgress,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
-import { resolveNodeWallet } from './inline-wallet-options.ts';
+import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 /** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
 export const command = defineCommand({

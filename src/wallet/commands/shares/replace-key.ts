@@ -8,10 +8,10 @@ import { diffLines } from '../../../core/documents/diff.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
-import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
+import { getVerifiedStatementEpoch } from '../../shares/share-version-state.ts';
 import { collectEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
-import { walletArgument } from '../../cli/load-mpc-node.ts';
+import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
 

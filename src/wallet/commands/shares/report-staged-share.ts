@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import type { MpcNode } from '../../shares/node-interfaces.ts';
+import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { epochSchema } from '../../shares/signed-node-statement.ts';
 import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } from './refresh-loop.ts';
 import { warnIfNoRedundancy } from './status-report.ts';

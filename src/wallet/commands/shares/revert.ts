@@ -3,9 +3,9 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { stageRevertToEarlierShare } from '../../shares/stage-new-share.ts';
 import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
-import { resolveNodeWallet } from './inline-wallet-options.ts';
+import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({

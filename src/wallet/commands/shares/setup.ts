@@ -1,15 +1,15 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../../cli/apply-vault-setup-file.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';
 import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createVaultResource } from '../../../vault/setup/resource.ts';
-import { recordPlannedVaultChanges } from '../../../cli/record-setup-changes.ts';
+import { recordPlannedVaultChanges } from '../../../cli/record-planned-vault-changes.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
-import { buildMpcNodeVaultResources } from '../../setup/node-vault-resources.ts';
+import { buildMpcNodeVaultResources } from '../../setup/mpc-node-vault-resources.ts';
 import {
   findObsoleteNodeResources,
   groupNodesByNamespace,

@@ -1,9 +1,9 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
-import { computeWalletState } from '../../shares/epochs.ts';
+import { computeWalletState } from '../../shares/share-version-state.ts';
 import { type CollectedEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
-import { assessLossTolerance, getNoRedundancyWarning, type WalletLossTolerance } from '../../shares/loss-tolerance.ts';
+import { assessLossTolerance, getNoRedundancyWarning, type WalletLossTolerance } from '../../shares/share-loss-tolerance.ts';
 import {
   type ConfiguredWallet,
   type WalletWithConfig,

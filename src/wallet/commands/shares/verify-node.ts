@@ -1,14 +1,14 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import { findBackups, isOnSeparateFileSystem } from '../../backup/copies.ts';
-import { listNodesWithoutBackup } from '../../shares/epoch-confirmation-checks.ts';
-import type { ShareEpochState, Wallet } from '../../shares/epochs.ts';
+import { listNodesWithoutBackup } from '../../shares/refresh-confirmation-checks.ts';
+import type { ShareEpochState, Wallet } from '../../shares/share-version-state.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import { readVerifiedShareHeader } from '../../shares/stored-share.ts';
-import type { MpcNode } from '../../shares/node-interfaces.ts';
+import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { verifyStoredShare } from '../../shares/confirm-and-retire-epochs.ts';
 import type { WalletFinding } from '../../shares/verify.ts';
-import { loadBackupPlan } from '../../cli/load-mpc-node.ts';
+import { loadBackupPlan } from '../../cli/load-mpc-node-config-and-keys.ts';
 import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-wallet.ts';
 
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */

@@ -3,7 +3,7 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
-import type { Wallet } from '../../shares/epochs.ts';
+import type { Wallet } from '../../shares/share-version-state.ts';
 import type { MpcNodeKvStoreConnection } from '../../shares/copy-epoch-statements.ts';
 import {
   type CommitmentChecker,
@@ -11,7 +11,7 @@ import {
   type MpcNodeKvStoreContents,
   verifyWallet,
 } from '../../shares/verify.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { verifyShareWithExternalProgram } from '../../cli/external-share-verifier.ts';
@@ -21,7 +21,7 @@ import {
   type NodesSharingClusters,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
-import { resolveNodeWallet } from './inline-wallet-options.ts';
+import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 /** `quorate shares verify WALLET`: checks all stores without decrypting, or decrypts the share of the node that it runs on. */
 export const command = defineCommand({

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import { slugifyPersonName } from '../../../../src/ceremony/engine/script-schema.ts';
+import { slugifyPersonName } from '../../../../src/ceremony/engine/ceremony-script-schema.ts';
 import type { SimulatedCustodian } from '../../../../src/local-cluster/simulated-custodians.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { madeUpCustodians } from '../../../support/custodians.ts';

@@ -3,7 +3,7 @@ import { cpSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { command } from '../../../../src/ceremony/commands/ceremony/verify.ts';
-import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/recorded-ceremonies.ts';
+import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/load-ceremony-records.ts';
 import { type AuditVerificationOptions, verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { RecordVerificationJson } from '../../../../src/ceremony/record/verify.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseAuditedRequest } from '../../../../src/ceremony/record/audit/audited-requests.ts';
+import { parseAuditedRequest } from '../../../../src/ceremony/record/audit/requests-in-audit-log.ts';
 import { verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
-import { summariseRecordForAudit } from '../../../../src/ceremony/record/audit/recorded-requests.ts';
+import { summariseRecordForAudit } from '../../../../src/ceremony/record/audit/requests-in-ceremony-record.ts';
 import {
   type AuditVerificationOptions,
   type AuditVerificationResult,

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/epochs.ts';
+import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/share-version-state.ts';
 import { createKvShareStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
 import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
@@ -18,7 +18,7 @@ import {
   shareOf,
   statementsIn,
 } from '../../../support/wallet.ts';
-import { abandonRefreshOrLostShare } from '../../../../src/wallet/shares/abandon-epoch.ts';
+import { abandonRefreshOrLostShare } from '../../../../src/wallet/shares/abandon-refresh.ts';
 import { confirmEpoch } from '../../../../src/wallet/shares/confirm-and-retire-epochs.ts';
 import { MAX_STORED_SHARE_VERSIONS, stageShare } from '../../../../src/wallet/shares/stage-new-share.ts';
 

@@ -4,18 +4,18 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
-import { listCeremonyScriptCustodians } from '../../../engine/load-script.ts';
+import { listCeremonyScriptCustodians } from '../../../engine/load-ceremony-script.ts';
 import {
   type CeremonyInvitation,
   deriveVerificationWords,
   hashFieldsSharedAcrossInvitations,
 } from '../../../remote/invitation.ts';
-import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/share-consent.ts';
-import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/exchange-folder.ts';
+import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/consent-to-submit-share.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/shared-message-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import { resolveCustodianReceiptFolder } from './identify-custodian.ts';
 import { showCeremonyScript } from './show-invitation.ts';
-import type { CeremonyJoinContext } from './answer-invitation.ts';
+import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const ANSWERS = ['yes', 'no', 'script'];
 

@@ -10,12 +10,12 @@ import {
   type StoredCustodianShare,
 } from '../../../custodian/share-store.ts';
 import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
-import { isCustodianInvited } from '../../../remote/joining/share-consent.ts';
+import { isCustodianInvited } from '../../../remote/joining/consent-to-submit-share.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
-import { buildCeremonyEndAcknowledgement, CeremonyKvMailbox } from '../../../remote/kv-mailbox.ts';
+import { buildCeremonyEndAcknowledgement, CeremonyKvMailbox } from '../../../remote/messages-via-vault-kv.ts';
 import { formatPeerResponsesToSubmittedShare } from '../../../remote/custodian-receipt.ts';
-import { isCeremonyEndMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
+import { isCeremonyEndMessage, type CeremonyStatusMessage } from '../../../remote/ceremony-status-message.ts';
 import { ROSTER_FILE } from '../../../roster/save.ts';
 import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
@@ -24,7 +24,7 @@ import { ShareConsentPrompt } from './share-consent-prompt.ts';
 import { CustodianReceiptDelivery } from './deliver-signed-receipt.ts';
 import { CustodianShareReader } from './read-share.ts';
 import { openCustodianReceiptJournal } from './identify-custodian.ts';
-import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;

@@ -11,7 +11,7 @@ import {
   SHARE_QUEUE_REQUEST_FILE_SUFFIX,
   buildRequestToJoinShareQueue,
 } from '../../../remote/share-submission-queue.ts';
-import type { CeremonyJoinContext } from './answer-invitation.ts';
+import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 400;
 /** After this long without a confirmation the custodian is asked to hand over the receipt. */

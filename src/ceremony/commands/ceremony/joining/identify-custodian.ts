@@ -6,13 +6,13 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import type { GpgCli } from '../../../../core/programs/gpg.ts';
 import { resolveCustodianHome } from '../../../custodian/home-folder.ts';
-import { listCeremonyScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-script.ts';
+import { listCeremonyScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-ceremony-script.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
 import {
   type CustodianReceiptJournal,
   createCustodianReceiptJournal,
   buildCustodianReceiptFileName,
-} from '../../../remote/joining/custodian-receipt-journal.ts';
+} from '../../../remote/joining/share-submission-journal.ts';
 import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../remote/custodian-receipt.ts';
 import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
 

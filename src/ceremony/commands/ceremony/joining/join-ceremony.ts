@@ -4,7 +4,7 @@ import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { readTextFile } from '../../../../core/files/files.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import { loadCeremonyScript } from '../../../engine/load-script.ts';
+import { loadCeremonyScript } from '../../../engine/load-ceremony-script.ts';
 import { type CeremonyInvitation, parseCeremonyInvitation } from '../../../remote/invitation.ts';
 import { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
 import { isSignedCeremonyInvitation, type SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
@@ -16,7 +16,7 @@ import { joinSingleCeremonyStep, type SingleCeremonyStepOptions } from './join-s
 import { showAndConfirmCeremonyOverview } from './confirm-ceremony-overview.ts';
 import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
 import { CeremonyJoinSession } from './custodian-session.ts';
-import type { CeremonyJoinContext } from './answer-invitation.ts';
+import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
@@ -70,7 +70,7 @@ async function joinOneStep(
   }
   const loaded = await loadCeremonyScript(invitation.script, 'the ceremony script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
-  return (await import('./submit-backup-passphrase-piece.ts')).joinShareRestoreCeremony(
+  return (await import('./join-mpc-share-restore.ts')).joinShareRestoreCeremony(
     context,
     { ...options, invitation, participant },
     loaded,

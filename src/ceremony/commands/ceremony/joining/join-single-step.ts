@@ -1,13 +1,13 @@
 import { replaceFile } from '../../../../core/files/files.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
-import { createCustodianReceiptJournal } from '../../../remote/joining/custodian-receipt-journal.ts';
+import { createCustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
 import type { ShareSource } from '../../../cli/share-sources.ts';
 import { CustodianShareReader } from './read-share.ts';
 import { openCustodianReceiptJournal } from './identify-custodian.ts';
 import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
-import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 export interface SingleCeremonyStepOptions {
   readonly source?: ShareSource | undefined;

@@ -4,7 +4,7 @@ import { rethrowUnexpected } from '../../../../core/errors.ts';
 import { readFileWithLimit } from '../../../../core/files/files.ts';
 import type { Secret } from '../../../../core/secret.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
-import { findRosterEntryByCustodian } from '../../../remote/joining/share-consent.ts';
+import { findRosterEntryByCustodian } from '../../../remote/joining/consent-to-submit-share.ts';
 import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
 import { type Roster, countShares } from '../../../roster/schema.ts';
 import { parseShare, type Share } from '../../../shares/share.ts';

@@ -6,11 +6,11 @@ import {
   describeWhyShareIsRequested,
   findOldShareFingerprintToTest,
   isOldShareRejectionTest,
-} from '../../../remote/joining/share-consent.ts';
+} from '../../../remote/joining/consent-to-submit-share.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../../../remote/custodian-receipt.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import type { CeremonyJoinContext } from './answer-invitation.ts';
+import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */

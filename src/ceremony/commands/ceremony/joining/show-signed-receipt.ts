@@ -1,6 +1,6 @@
 import type { CommandContext } from '../../../../cli/command-context.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import type { CustodianReceiptJournal } from '../../../remote/joining/custodian-receipt-journal.ts';
+import type { CustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
 import { formatPeerResponsesToSubmittedShare, type CustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 
 /** Prints a receipt for the custodian to hand over. */

@@ -1,0 +1,107 @@
+import { randomBytes } from 'node:crypto';
+import { isQuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
+import {
+  createTransitToken,
+  transitTokenRoleName,
+  type TransitToken,
+  revokeTransitToken,
+} from '../../credentials/providers/transit-token.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
+import { planTransitKey } from '../engines/transit-key.ts';
+import { isSigningKey } from '../engines/transit-token-role.ts';
+import type { TransitKeyConfig } from '../engines/schema.ts';
+import { buildAuthRoleAndPolicyResources } from '../build-auth-roles-and-policies.ts';
+import {
+  runCheckReportingErrorsAsFindings,
+  compareWithSetupFile,
+  type AuthRoleDiagnosticsRequest,
+  TEST_CREDENTIAL_TTL_SECONDS,
+} from './run-role-check.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
+
+/**
+ * A key of the transit engine: with the login that `quorate exec` gives for it, what it encrypts can be decrypted, and what
+ * it signs verified. Nothing is kept of that.
+ */
+export async function checkTransitKey(
+  request: AuthRoleDiagnosticsRequest,
+  key: TransitKeyConfig,
+): Promise<readonly Finding[]> {
+  const { session, loaded, signal } = request;
+  const missing: ResourceChange[] = [];
+  const setup = await runCheckReportingErrorsAsFindings('setup', async () => {
+    const change = await planTransitKey(session, key, signal);
+    const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: true };
+    const own = buildAuthRoleAndPolicyResources(loaded, abilities).filter(({ path }) =>
+      path.endsWith(`/${transitTokenRoleName(key.mount, key.name)}`),
+    );
+    const changes = [change, ...(await diffResources(session, own, signal))];
+    missing.push(...changes.filter(({ state }) => state === 'new'));
+    return compareWithSetupFile(request, [], changes);
+  });
+  // Otherwise a server may make the key that is asked for.
+  if (signal.aborted || missing.length > 0) return setup;
+  const found: Finding[] = [...setup];
+  const token = await logIn(request, key, found);
+  found.push(...(await runCheckReportingErrorsAsFindings('use', () => tryKey(token?.session ?? session, key))));
+  if (token === undefined) return found;
+  const { state, left } = await revokeTransitToken(key.name, token, REVOKE_TIMEOUT_MS);
+  return [
+    ...found,
+    state === 'proved'
+      ? okFinding('end', 'the test token is revoked, as confirmed by the server')
+      : errorFinding('end', left.join(' ')),
+  ];
+}
+
+const REVOKE_TIMEOUT_MS = 10_000;
+
+/** As `quorate exec --transit` does it. Undefined where this machine or login may not. */
+async function logIn(
+  { session }: AuthRoleDiagnosticsRequest,
+  { mount, name }: TransitKeyConfig,
+  found: Finding[],
+): Promise<TransitToken | undefined> {
+  let token: TransitToken | undefined;
+  const make = async (): Promise<readonly Finding[]> => {
+    try {
+      // Without a signal: the token can be revoked only once its reply has arrived.
+      token = await createTransitToken(session, mount, name, TEST_CREDENTIAL_TTL_SECONDS * 1000, {});
+      return [okFinding('login', 'the server issued a token restricted to this transit key')];
+    } catch (error) {
+      if (!isQuorateError(error, 'denied')) throw error;
+      return [warningFinding('login', `not tested from this machine: ${error.message}`, error.hint)];
+    }
+  };
+  found.push(...(await runCheckReportingErrorsAsFindings('login', make)));
+  return token;
+}
+
+async function tryKey(session: PeerSession, key: TransitKeyConfig): Promise<readonly Finding[]> {
+  const use = async (how: string, body: object): Promise<ResponseFields> => {
+    const path = `${key.mount}/${how}/${key.name}`;
+    const reply = await session.request('POST', path, body, { repeatable: true });
+    if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
+    return getResponseData(reply);
+  };
+  const value = randomBytes(32).toString('base64');
+  if (isSigningKey(key)) {
+    const { signature } = await use('sign', { input: value });
+    const { valid } = await use('verify', { input: value, signature });
+    return [
+      valid === true
+        ? okFinding('use', 'signing and verification work')
+        : errorFinding('use', 'the transit key failed to verify its own signature'),
+    ];
+  }
+  const { ciphertext } = await use('encrypt', { plaintext: value });
+  const { plaintext } = await use('decrypt', { ciphertext });
+  return [
+    plaintext === value
+      ? okFinding('use', 'encryption and decryption work')
+      : errorFinding('use', 'the transit key failed to decrypt its own ciphertext'),
+  ];
+}

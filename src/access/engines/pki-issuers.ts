@@ -1,0 +1,80 @@
+import { createHash, X509Certificate } from 'node:crypto';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResponseFields } from '../../vault/responses/parse.ts';
+import { QUORATE_ISSUER_NAME } from './setup-plan-helpers.ts';
+
+/** A certificate of an authority, in a PKI engine. */
+export interface PkiIssuer {
+  readonly id: string;
+  /** Empty where the engine does not have its key. */
+  readonly keyId: string;
+  readonly certificate: X509Certificate;
+}
+
+/** What a PKI engine signs with; undefined also where there is no engine yet. @throws as requests do. */
+export async function readDefaultIssuer(
+  session: PeerSession,
+  mount: string,
+  signal: AbortSignal,
+): Promise<PkiIssuer | undefined> {
+  const config = (await session.read(`${mount}/config/issuers`, { signal })) as ResponseFields | null;
+  const id = config?.['default'];
+  return typeof id === 'string' && id !== '' ? readIssuer(session, mount, id, signal) : undefined;
+}
+
+/** @throws as requests do. */
+export async function findIssuerByCertificate(
+  session: PeerSession,
+  mount: string,
+  { fingerprint256: wanted }: X509Certificate,
+  signal: AbortSignal,
+): Promise<PkiIssuer | undefined> {
+  for (const id of await session.list(`${mount}/issuers`, { signal })) {
+    const issuer = await readIssuer(session, mount, id, signal);
+    if (issuer?.certificate.fingerprint256 === wanted) return issuer;
+  }
+  return undefined;
+}
+
+async function readIssuer(
+  session: PeerSession,
+  mount: string,
+  id: string,
+  signal: AbortSignal,
+): Promise<PkiIssuer | undefined> {
+  const found = (await session.read(`${mount}/issuer/${id}`, { signal })) as ResponseFields | null;
+  if (found === null) return undefined;
+  return {
+    id,
+    keyId: typeof found['key_id'] === 'string' ? found['key_id'] : '',
+    certificate: new X509Certificate(String(found['certificate'])),
+  };
+}
+
+/** The key that quorate has made in a PKI engine. */
+export interface ManagedPkiCaKey {
+  readonly id: string;
+  /** Whether a certificate is for it. */
+  readonly isOf: (certificate: X509Certificate) => boolean;
+}
+
+/** @throws as requests do. */
+export async function findManagedPkiCaKey(
+  session: PeerSession,
+  mount: string,
+  signal: AbortSignal,
+): Promise<ManagedPkiCaKey | undefined> {
+  for (const id of await session.list(`${mount}/keys`, { signal })) {
+    const key = (await session.read(`${mount}/key/${id}`, { signal })) as ResponseFields | null;
+    if (key?.['key_name'] !== QUORATE_ISSUER_NAME) continue;
+    const subjectKeyId = String(key['subject_key_id']).replaceAll(':', '');
+    return { id, isOf: (certificate) => subjectKeyId === computeSubjectKeyId(certificate) };
+  }
+  return undefined;
+}
+
+/** RFC 5280, 4.2.1.2 (1): of the public key's bits alone, which for a key on P-256 are the last 65 bytes. */
+const computeSubjectKeyId = ({ publicKey }: X509Certificate): string =>
+  createHash('sha1')
+    .update(publicKey.export({ type: 'spki', format: 'der' }).subarray(-65))
+    .digest('hex');

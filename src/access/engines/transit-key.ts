@@ -1,0 +1,76 @@
+import { formatDuration } from '../../core/duration.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResourceChange } from '../../vault/setup/diff.ts';
+import {
+  createUnchangedPlanEntry,
+  createResourceAndVerify,
+  createPlannedChangeWithCallback,
+} from './setup-plan-helpers.ts';
+import type { TransitKeyConfig } from './schema.ts';
+
+interface LiveKey {
+  readonly type: string;
+  readonly exportable: boolean;
+  readonly allow_plaintext_backup: boolean;
+  readonly deletion_allowed: boolean;
+  /** Seconds; 0 for never. */
+  readonly auto_rotate_period: number;
+}
+
+export const transitKeyPath = ({ mount, name }: TransitKeyConfig): string => `${mount}/keys/${name}`;
+
+const rotation = (seconds: number): string =>
+  seconds === 0 ? 'no automatic rotation' : `rotated every ${formatDuration(seconds)}`;
+
+/**
+ * A key of the transit engine. One that is there keeps its type, and what is encrypted with it: only how often it is
+ * rotated, and that it cannot be deleted, are brought to what the file says.
+ * @throws QuorateError `preflight-failed` where it is of another type, or can leave the server, which cannot be undone.
+ */
+export async function planTransitKey(
+  session: PeerSession,
+  key: TransitKeyConfig,
+  signal: AbortSignal,
+): Promise<ResourceChange> {
+  const path = transitKeyPath(key);
+  const look = async (): Promise<LiveKey | null> => (await session.read(path, { signal })) as LiveKey | null;
+  const { type, 'rotate-every': every = 0 } = key;
+  const live = await look();
+  if (live === null) {
+    return createPlannedChangeWithCallback({
+      path,
+      lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
+      make: (ending) => {
+        const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
+        return createResourceAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
+      },
+    });
+  }
+  if (live.type !== type) {
+    throw new QuorateError('preflight-failed', `${path} has type ${live.type}, but the setup file specifies ${type}`, {
+      hint: "A key's type cannot be changed. Correct the file, or use a new key name.",
+    });
+  }
+  if (live.exportable || live.allow_plaintext_backup) {
+    throw new QuorateError('preflight-failed', `the key ${path} is exportable, which cannot be undone`, {
+      hint: 'Use a new key name in the setup file, and re-encrypt existing data with the new key.',
+    });
+  }
+  const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
+  if (isRight(live)) return createUnchangedPlanEntry(path);
+  const deletable = live.deletion_allowed ? ', deletion allowed' : '';
+  return createPlannedChangeWithCallback({
+    path,
+    state: 'changed',
+    lines: [`- ${rotation(live.auto_rotate_period)}${deletable}`, `+ ${rotation(every)}`],
+    make: (ending) => {
+      const body = { auto_rotate_period: `${every}s`, deletion_allowed: false };
+      return createResourceAndVerify(
+        session,
+        { path: `${path}/config`, body, look: async () => isRight(await look()) },
+        ending,
+      );
+    },
+  });
+}

@@ -1,0 +1,84 @@
+import { isQuorateError } from '../core/errors.ts';
+import { listPath } from '../vault/api/commands.ts';
+import type { ClusterSession } from '../vault/cluster/peer.ts';
+import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
+import { createCertificateApiKeyClient } from './client-certificates.ts';
+import { NEWLY_ISSUED_API_KEY_FLAGS, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
+import {
+  revokeSecretId,
+  issueAppRoleSecretId,
+  listSecretIds,
+  readAppRole,
+  type AuthRoleRef,
+  awaitSecretIdReplication,
+} from './secret-ids.ts';
+import type { RoleApiKeyClient } from './api-key-client-interface.ts';
+
+/**
+ * The keys of a role, whichever kind they are.
+ * @param mount of its method; by default AppRole's, and then that of certificates.
+ * @throws QuorateError `denied`, `server-error`.
+ */
+export async function openApiKeyClientForRole(
+  session: ClusterSession,
+  role: string,
+  mount?: string,
+): Promise<RoleApiKeyClient> {
+  try {
+    return await createSecretIdApiKeyClient(session, { mount: mount ?? 'approle', role });
+  } catch (error) {
+    if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
+    const certificates = await createCertificateApiKeyClient(session, { mount: mount ?? 'cert', role });
+    if (certificates !== undefined) return certificates;
+    throw error;
+  }
+}
+
+/**
+ * Those of all roles of a method, or of both by their usual names.
+ * @param warn is told what this login may not see.
+ * @throws QuorateError `denied`, `server-error`.
+ */
+export async function openApiKeyClientsForAllRoles(
+  session: ClusterSession,
+  mount: string | undefined,
+  warn: (text: string) => void,
+): Promise<readonly RoleApiKeyClient[]> {
+  const found: RoleApiKeyClient[] = [];
+  const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
+  for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
+    found.push(await createSecretIdApiKeyClient(session, { mount: approle, role }));
+  }
+  const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
+    if (!isQuorateError(error, 'denied')) throw error;
+    warn(`skipped API keys that are client certificates: ${error.message}`);
+    return [];
+  });
+  for (const role of await certificates) {
+    const keys = await createCertificateApiKeyClient(session, { mount: cert, role });
+    if (keys !== undefined) found.push(keys);
+  }
+  return found;
+}
+
+/** @throws QuorateError `denied`, `server-error`. */
+export async function createSecretIdApiKeyClient(session: ClusterSession, at: AuthRoleRef): Promise<RoleApiKeyClient> {
+  const role = await readAppRole(session, at);
+  return {
+    at,
+    role,
+    list: () => listSecretIds(session, at),
+    issue: async (ask, { wrap, once }) =>
+      once === undefined
+        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...NEWLY_ISSUED_API_KEY_FLAGS }
+        : issueSecretIdIdempotently(session, at, ask, once),
+    waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
+    end: (accessor) => revokeSecretId(session, at, accessor),
+    login(file, wrapped) {
+      const mount = at.mount === 'approle' ? '' : `mount=${at.mount},`;
+      return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
+    },
+    limit: (wanted) =>
+      `the maximum TTL of auth/${at.mount} applies. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+  };
+}

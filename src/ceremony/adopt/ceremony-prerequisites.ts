@@ -1,0 +1,88 @@
+import { buildAppRoleSettings } from '../kinds/init/approle.ts';
+import type { ApiWrite } from '../plan/apply-vault-api-writes.ts';
+import type { InitScript } from '../kinds/init/script.ts';
+import { loadCeremonyScript } from '../engine/load-ceremony-script.ts';
+import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { PolicyRule, VaultResource } from '../../vault/setup/resource.ts';
+import { readCeremonyTemplate } from '../../core/files/ceremony-templates.ts';
+
+/** The login that ceremonies use, as `ceremonies/init.yaml` makes it. */
+export interface CeremonyAppRole {
+  readonly mount: string;
+  /** Its API path. */
+  readonly path: string;
+}
+
+export interface CeremonyPrerequisites {
+  /** Where the lock is; what a login may do in ceremonies. */
+  readonly common: readonly VaultResource[];
+  /** The login itself. */
+  readonly login: readonly VaultResource[];
+  readonly role: CeremonyAppRole;
+}
+
+/** What ceremonies need on a cluster: the same that an init writes there, from the same reviewed script. */
+export async function loadCeremonyPrerequisites(): Promise<CeremonyPrerequisites> {
+  const { text, file } = await readCeremonyTemplate('init');
+  const { 'first-writes': writes, 'ceremony-login': login } = (await loadCeremonyScript(text, file))
+    .script as InitScript;
+  const [policy] = login?.policies ?? [];
+  if (login?.method !== 'approle' || policy === undefined) {
+    throw new QuorateError('bug', 'the init script template has no AppRole for ceremonies');
+  }
+  const find = (path: string): ApiWrite => {
+    const found = writes.find((one) => one.path === path);
+    if (found === undefined) throw new QuorateError('bug', `the init script template does not write ${path}`);
+    return found;
+  };
+  const role = { mount: login.mount, path: `auth/${login.mount}/role/${login.role}` };
+  return {
+    common: [
+      { kind: 'mount', ...find(`sys/mounts/${CEREMONY_LOCK_LOCATION.mount}`) },
+      { kind: 'plain', ...find(`sys/policies/acl/${policy}`) },
+    ],
+    login: [
+      { kind: 'mount', ...find(`sys/auth/${login.mount}`) },
+      { kind: 'plain', path: role.path, data: buildAppRoleSettings(login.policies) },
+    ],
+    role,
+  };
+}
+
+/** What an administrator's login has to be allowed so that it can look at these things, and make them. */
+export function buildAdoptPolicyRules(
+  resources: readonly VaultResource[],
+  role: CeremonyAppRole | undefined,
+): readonly PolicyRule[] {
+  const rules = resources.map(({ path }): PolicyRule => {
+    if (!path.startsWith('sys/')) return [path, 'read', 'create', 'update'];
+    return [path, 'read', 'update', ...(/^sys\/(?:auth|audit)\//.test(path) ? ['sudo'] : [])];
+  });
+  const login: readonly PolicyRule[] =
+    role === undefined
+      ? []
+      : [
+          [`${role.path}/role-id`, 'read'],
+          [`${role.path}/secret-id`, 'update'],
+          [`${role.path}/secret-id/lookup`, 'update'],
+        ];
+  return [...rules, ...login, ['sys/audit', 'read', 'sudo']];
+}
+
+/** What tells who belongs to the cluster. Without it people have to give the addresses. */
+export const PEER_DISCOVERY_POLICY_RULES: readonly PolicyRule[] = [
+  ['sys/ha-status', 'read'],
+  ['sys/storage/raft/configuration', 'read'],
+  ['sys/config/state/sanitized', 'read'],
+];
+
+/** An audit device that writes to `file` on every server, for HashiCorp Vault. */
+export function buildFileAuditDevice(file: string): VaultResource {
+  return { kind: 'plain', path: 'sys/audit/file', data: { type: 'file', options: { file_path: file } } };
+}
+
+/** The same for OpenBao, whose servers take audit devices from their configuration only. */
+export function renderAuditStanza(file: string): readonly string[] {
+  return ['audit "file" "main" {', '  options {', `    file_path = ${JSON.stringify(file)}`, '  }', '}'];
+}

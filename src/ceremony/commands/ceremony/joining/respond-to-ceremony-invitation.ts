@@ -1,0 +1,166 @@
+import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
+import type { CommandContext } from '../../../../cli/command-context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { saveCustodianShare } from '../../../custodian/share-store.ts';
+import type { LoadedCeremonyScript } from '../../../engine/load-ceremony-script.ts';
+import type { CeremonyInvitation } from '../../../remote/invitation.ts';
+import { findRosterEntryByCustodian } from '../../../remote/joining/consent-to-submit-share.ts';
+import { resumeShareSubmission, submitCustodianShare } from '../../../remote/joining/submit-share.ts';
+import { assertShareNotAlreadyHeld } from '../../../remote/joining/reject-reused-share.ts';
+import {
+  findOwnEncryptedShare,
+  buildShareDecryptionReceipt,
+  buildShareSubmissionReceipt,
+  validateInvitationRoster,
+} from '../../../remote/joining/build-custodian-receipt.ts';
+import type { CustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
+import { verifyKeyOperationMatchesScript } from '../../../remote/joining/verify-key-operation-matches-script.ts';
+import {
+  verifyClusterMatchesInvitation,
+  resolveInvitationNamespace,
+  type InvitationWithCustodianClusterConfig,
+} from '../../../remote/joining/verify-cluster.ts';
+import { type CustodianReceiptBody, serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
+import type { Share } from '../../../shares/share.ts';
+import { decryptIssuedShare } from '../../custodian/decrypt-issued-share.ts';
+import {
+  resolveCeremonyClusterOrNamespace,
+  assertCeremonyScriptNamespaceMatches,
+  assertNamespaceSealStatusReadable,
+} from '../resolve-cluster-or-namespace.ts';
+import type { CustodianAuthenticator } from './custodian-auth.ts';
+import type { RequestedShare } from './read-share.ts';
+import { chooseReceiptSigningKey, listInvitedCustodians, type CustodianJoiningCeremony } from './identify-custodian.ts';
+
+/** The parts of a `ceremony join` that are the same for every invitation. */
+export interface CeremonyJoinContext {
+  readonly context: CommandContext;
+  readonly participant: CustodianJoiningCeremony;
+  readonly loaded: LoadedCeremonyScript;
+  /** From the custodian's own quorate.yaml. */
+  readonly cluster: ConnectedCluster;
+  readonly login: CustodianAuthenticator;
+}
+
+interface StepOptions {
+  readonly journal: CustodianReceiptJournal;
+  /** Called after the servers were checked and before the share is read. It throws to refuse. */
+  readonly review?: (joining: InvitationWithCustodianClusterConfig, serverState: readonly string[]) => Promise<void>;
+  /** Returns the custodian's share, checked against the roster. */
+  readonly readShare: (request: RequestedShare) => Promise<Share>;
+  /** Called with the share in hand, right before it is sent. It throws if the share is no longer needed. */
+  readonly waitForTurn?: () => Promise<void>;
+  /** Called with a new share, still encrypted, before the proof is signed. */
+  readonly onNewShare?: (message: Uint8Array) => Promise<void>;
+}
+
+export interface SignedCustodianReceipt {
+  readonly body: CustodianReceiptBody;
+  readonly line: string;
+}
+
+/**
+ * Answers one invitation: checks the servers, gives the share, and signs the receipt. Each part is written to the
+ * journal before the next begins, so that a second call continues, and never gives a share that would count twice.
+ */
+export async function answerCeremonyInvitation(
+  setting: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  options: StepOptions,
+): Promise<SignedCustodianReceipt> {
+  const { context, participant, loaded, cluster, login } = setting;
+  const { journal } = options;
+  const { signal } = context;
+  const known = (cluster.config?.namespaces ?? []).map(({ path }) => path);
+  const namespace = resolveInvitationNamespace(invitation, loaded, known);
+  assertCeremonyScriptNamespaceMatches(cluster, namespace);
+  const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, (peer) =>
+    login.login(peer, invitation),
+  );
+  const custodian = participant.name;
+  const joining: InvitationWithCustodianClusterConfig = {
+    invitation,
+    loaded,
+    custodian,
+    cluster: place.cluster,
+    signal,
+    login: place.login,
+  };
+  const roster = invitation.task.give === 'proof' ? undefined : validateInvitationRoster(joining, place.roster);
+  const message = roster === undefined ? findOwnEncryptedShare(joining) : undefined;
+  // A rotation's script may leave out the SSH key of a custodian who keeps the one in the roster.
+  const listed = listInvitedCustodians(invitation, loaded).find(({ name }) => name === custodian)?.ssh;
+  const key = chooseReceiptSigningKey(participant, listed ?? findRosterEntryByCustodian(place.roster, custodian)?.ssh);
+  const sign = async (body: CustodianReceiptBody): Promise<SignedCustodianReceipt> => ({
+    body,
+    line: await journal.done(body, await key.sign(serialiseCustodianReceiptBody(body))),
+  });
+
+  const before = await journal.read();
+  if (before.kind === 'done') return before;
+  if (before.kind === 'answered') return sign(before.body);
+  await assertNamespaceSealStatusReadable(place, signal);
+  const surveys = await verifyClusterMatchesInvitation(joining);
+  const serverState = before.kind === 'sending' ? [] : await verifyKeyOperationMatchesScript(joining, surveys);
+  await options.review?.(joining, serverState);
+
+  const { otherRosters = [] } = place;
+  const clusterNames = [place.cluster.name, place.roster?.cluster ?? place.cluster.name];
+  let body: CustodianReceiptBody;
+  if (message !== undefined)
+    body = await proveShare(participant, joining, message.ciphertext, { ...options, otherRosters });
+  else if (roster === undefined)
+    throw new QuorateError('bug', 'the ceremony invitation requests neither a share nor a decryption test');
+  else {
+    const { wanted } = invitation;
+    const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });
+    try {
+      if (before.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
+      await journal.sending();
+      const answers =
+        before.kind === 'sending'
+          ? await resumeShareSubmission(joining, share)
+          : await submitCustodianShare(joining, share);
+      body = buildShareSubmissionReceipt(
+        joining,
+        share.x,
+        findRosterEntryByCustodian(roster, custodian)?.fingerprint.sha256 ?? '',
+        answers,
+      );
+    } finally {
+      share.bytes.wipe();
+    }
+  }
+  await journal.answered(body);
+  return sign(body);
+}
+
+/** The share is stored before the proof exists: with the last proof, the ceremony can put it into effect. */
+async function proveShare(
+  { keys, home, name: holder }: CustodianJoiningCeremony,
+  joining: InvitationWithCustodianClusterConfig,
+  ciphertext: string,
+  { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
+): Promise<CustodianReceiptBody> {
+  const message = new Uint8Array(Buffer.from(ciphertext, 'base64'));
+  const share = await decryptIssuedShare(message, { kind: 'keys', keys });
+  let body: CustodianReceiptBody;
+  try {
+    await assertShareNotAlreadyHeld(
+      home,
+      share,
+      { cluster: joining.cluster.name, ceremony: joining.invitation.ceremony },
+      otherRosters,
+    );
+    body = buildShareDecryptionReceipt(joining, share, message, await submitCustodianShare(joining, share));
+  } finally {
+    share.bytes.wipe();
+  }
+  const { generation, ceremony } = joining.invitation;
+  const fingerprint = { salt: body.proof?.salt ?? '', sha256: body.fingerprint.slice('sha256:'.length) };
+  const entry = { cluster: joining.cluster.name, holder, ceremony, x: body.x, fingerprint };
+  // Invitations of earlier versions name no generation. Their join is for one step, which keeps a copy.
+  if (generation !== undefined) await saveCustodianShare(home, { ...entry, generation }, message);
+  await onNewShare?.(message);
+  return body;
+}

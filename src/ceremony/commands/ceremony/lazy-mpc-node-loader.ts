@@ -1,0 +1,28 @@
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import type { MpcNodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
+import type { CeremonyContext, MpcWalletNode, MpcWalletNodeSelector } from '../../engine/ceremony-kind.ts';
+
+/** The node is opened once, because its secret id and its PIN may be good for one use. */
+export function createLazyMpcNodeLoader(
+  context: CommandContext,
+  values: MpcNodeOptionValues,
+): NonNullable<CeremonyContext['walletNode']> {
+  let opened: Promise<MpcWalletNode> | undefined;
+  const open = async ({ wallet, node, home }: MpcWalletNodeSelector): Promise<MpcWalletNode> => {
+    const [{ loadConfiguredWallet, getShareLocation }, { loadMpcNodeAndLogIn }] = await Promise.all([
+      import('../../../wallet/cli/load-wallet.ts'),
+      import('../../../wallet/cli/load-mpc-node-config-and-keys.ts'),
+    ]);
+    // A shared root is reported, and is no reason to refuse a restore.
+    const known = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });
+    const { cluster } = getShareLocation(known, node).choice;
+    return {
+      wallet: known.wallet,
+      cluster,
+      openpgp: await context.openpgp(),
+      node: await loadMpcNodeAndLogIn(context, known, { ...values, node, ...omitUndefined({ home }) }),
+    };
+  };
+  return (choice) => (opened ??= open(choice));
+}

@@ -1,0 +1,102 @@
+import * as v from 'valibot';
+import { parseYamlDocument } from '../../core/documents/yaml.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { CeremonyKind } from './ceremony-kind.ts';
+import { loadPgpKeys, type PgpKeyReference, type PgpKeysByOwner } from '../shares/pgp-keys.ts';
+import { loadCeremonyKind } from './ceremony-kind-registry.ts';
+import type { Roster } from '../roster/schema.ts';
+import type { BaseCeremonyScript, Custodian } from './ceremony-script-schema.ts';
+import type { CeremonyDependencies } from './ceremony-dependencies.ts';
+import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
+
+/** A script that was read and checked, with the kind that runs it. */
+export interface LoadedCeremonyScript {
+  readonly kind: CeremonyKind;
+  readonly script: BaseCeremonyScript;
+  /** The file's text, byte for byte what reviewers approved. */
+  readonly text: string;
+}
+
+const head = v.object({ ceremony: v.string() });
+
+/**
+ * Reads a script's text against the schema of its kind, and the kind's own rules.
+ * @throws QuorateError `document-invalid` with every fault; `usage` for an unknown kind.
+ */
+export async function loadCeremonyScript(text: string, file: string): Promise<LoadedCeremonyScript> {
+  const { ceremony } = parseYamlDocument(text, head, { file });
+  const kind = await loadCeremonyKind(ceremony);
+  const script = parseYamlDocument(text, kind.schema, { file });
+  const steps = new Set(kind.steps(script, new Map()).map((step) => step.id));
+  const faults = [
+    ...kind.faults(script),
+    ...script.people
+      .filter(({ before }) => !steps.has(before))
+      .map(({ before }) => `people: unknown step ${before}; the steps are ${[...steps].join(', ')}`),
+  ];
+  if (faults.length > 0) {
+    throw new QuorateError('document-invalid', `${file} is not a valid ceremony script`, {
+      faults: faults.map((message) => ({ message })),
+      hint: 'Correct the ceremony script; nothing was changed.',
+    });
+  }
+  return { kind, script, text };
+}
+
+/** The OpenPGP keys that the script names, checked; `folder` is the script's. */
+export async function checkCeremonyScriptPublicKeys(
+  script: BaseCeremonyScript,
+  folder: string,
+  tools: CeremonyDependencies,
+  minimumValidityDays: number,
+): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
+  const named: PgpKeyReference[] = listCeremonyScriptCustodians(script).flatMap(({ name, pgp }) =>
+    pgp === undefined ? [] : [{ holder: name, pgp }],
+  );
+  const root = (script as { 'root-token'?: { pgp: PgpKeyReference['pgp'] } })['root-token'];
+  if (root !== undefined) named.push({ holder: 'root token', pgp: root.pgp });
+  const { keys, findings } = await loadPgpKeys(named, folder, tools, minimumValidityDays);
+  return { keys, findings: [...findings, ...checkNoPlaceholderSshKeys(script)] };
+}
+
+/** What `ceremony new` writes where people have to put in their own SSH key's fingerprint. */
+const EXAMPLE_SSH = /^SHA256:A{40}/;
+
+/** The fingerprints that a template brought along: left as they are, they would be found when people sign, after the ceremony. */
+export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
+  const people = [script.administrator, ...listCeremonyScriptCustodians(script), ...script.witnesses];
+  const names = people.flatMap((one) =>
+    one?.ssh !== undefined && EXAMPLE_SSH.test(one.ssh.fingerprint) ? [one.name] : [],
+  );
+  return names.length === 0
+    ? []
+    : [
+        failedCheck(
+          'ssh-key',
+          `the SSH key fingerprint of ${names.join(', ')} is still the template's placeholder`,
+          'Replace the placeholder with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
+        ),
+      ];
+}
+
+/** The custodians of a script whose kind has them. */
+export function listCeremonyScriptCustodians(script: object): readonly Custodian[] {
+  return (script as { custodians?: readonly Custodian[] }).custodians ?? [];
+}
+
+/**
+ * The script with the SSH keys that the roster has of its custodians, where it names none: a person who gets a new share
+ * keeps the key that they sign with.
+ */
+export function addRosterSshKeys<S extends object>(script: S, roster: Roster | undefined): S {
+  const custodians = listCeremonyScriptCustodians(script);
+  if (custodians.length === 0 || roster === undefined) return script;
+  const known = new Map(roster.shares.map(({ holder, ssh }) => [holder, ssh]));
+  return {
+    ...script,
+    custodians: custodians.map((one): Custodian => {
+      const fingerprint = known.get(one.name);
+      return one.ssh !== undefined || fingerprint === undefined ? one : { ...one, ssh: { fingerprint } };
+    }),
+  };
+}

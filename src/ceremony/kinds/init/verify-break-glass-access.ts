@@ -1,0 +1,205 @@
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { apiCall, readPath } from '../../../vault/api/commands.ts';
+import type { VaultResponse, PeerSession } from '../../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { recordAuditHmacs, recordResponseAuditHmacs } from '../../record/audit/audit-hmacs.ts';
+import type { RecordLine, RecordEventByName } from '../../record/events.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import { generateOtp } from '../../root-generation/otp.ts';
+import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
+import { requestKeyOperationStart } from '../../quorum/key-operation-responses.ts';
+import { formatCancelCommand } from '../../quorum/key-operation-client.ts';
+
+/**
+ * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the
+ * generation of a root token, by starting and cancelling both and reading back that nothing is under way.
+ * On OpenBao there is no way back in without a token (2.7.2: attempt 403, legacy paths 405), so the last root token
+ * must not go before this has been seen.
+ * @throws QuorateError `no-way-back` when either cannot be started, `server-error` when one could not be cancelled.
+ */
+export async function verifyBreakGlassAccess(
+  run: CeremonyContext,
+  session: PeerSession,
+  recoverySeal: boolean,
+): Promise<void> {
+  const purpose = recoverySeal ? 'rotate-recovery-key' : 'rotate-root-key';
+  await startAndCancel(run, session, {
+    what: recoverySeal ? 'a rotation of the recovery key' : 'a rotation of the root key',
+    purpose,
+    path: readPath('readRotationStatus', { operation: await session.peer.endpoint(purpose) }),
+    // Verification is asked for, so that even a rotation that ran to its end would change nothing.
+    body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
+  });
+  const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
+  const before = await mustRead(session, attempt);
+  const length = Number(before['otp_length']);
+  const otp = generateOtp(Number.isInteger(length) && length > 0 ? length : 26);
+  try {
+    await startAndCancel(run, session, {
+      what: 'the generation of a root token',
+      purpose: 'generate-root',
+      path: attempt,
+      body: () => ({ otp }),
+    });
+  } finally {
+    otp.wipe();
+  }
+}
+
+/** Whether a ceremony's events show both ways back in, each started and cancelled. */
+export function isBreakGlassVerified(events: readonly RecordLine[]): boolean {
+  const requests = events.flatMap((one) =>
+    one.event === 'capability.proved' && one.started && one.cancelled ? [one.request] : [],
+  );
+  const generated = requests.some((request) => request.includes('/generate-root'));
+  return generated && requests.some((request) => !request.includes('/generate-root'));
+}
+
+interface AccessProbe {
+  readonly what: string;
+  readonly purpose: RecordEventByName<'capability.testing'>['purpose'];
+  readonly path: string;
+  readonly body: () => unknown;
+}
+
+const readNonce = ({ nonce }: Readonly<Record<string, unknown>>): string =>
+  typeof nonce === 'string' ? nonce : 'NONCE';
+
+async function startAndCancel(
+  run: CeremonyContext,
+  session: PeerSession,
+  { what, purpose, path, body }: AccessProbe,
+): Promise<void> {
+  const before = await mustRead(session, path);
+  if (
+    before['started'] === true &&
+    wasBreakGlassTestInterrupted(run.events, { purpose, path }) &&
+    before['progress'] === 0
+  ) {
+    await cancel(session, path, before);
+    await run.record({
+      event: 'note',
+      text: `cancelled ${what}, which this ceremony had started before it was interrupted`,
+    });
+  } else if (before['started'] === true) {
+    throw new QuorateError('no-way-back', `cannot test ${what}: one is already in progress`, {
+      hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${formatCancelCommand(session.peer, path, readNonce(before))}`,
+    });
+  }
+  await run.record({ event: 'capability.testing', purpose });
+  let lost: QuorateError | undefined;
+  const started = await requestKeyOperationStart(session, path, body()).catch((error: unknown) => {
+    if (!isQuorateError(error)) throw error;
+    lost = error;
+    return undefined;
+  });
+  const running = started === undefined ? await mustRead(session, path) : getResponseData(started);
+  const ok = started?.status === 200 && running['started'] === true;
+  const nonce = ok && typeof running['nonce'] === 'string' ? running['nonce'] : undefined;
+  // Cancelled also where the start seems to have failed: a lost or odd reply may hide one that runs.
+  const cancelled = await cancel(session, path, running);
+  const after = await mustRead(session, path);
+  const gone = after['started'] !== true;
+  // No other login is sure to be there while a cluster is new.
+  if (nonce !== undefined && started !== undefined) {
+    await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
+    await recordResponseAuditHmacs(run, session, { purpose, nonce, replyText: started.text });
+  }
+  await run.record({
+    event: 'capability.proved',
+    what,
+    request: `PUT and DELETE ${path}`,
+    started: ok,
+    cancelled: gone,
+    nonce,
+  });
+  if (!gone) {
+    throw new QuorateError(
+      'server-error',
+      `${what} was started as a test and could not be cancelled (${cancelled.status})`,
+      {
+        hint: `Cancel the test operation with a token that has permission: ${formatCancelCommand(session.peer, path, readNonce(after))}`,
+      },
+    );
+  }
+  if (lost !== undefined) throw lost;
+  if (!ok) {
+    throw new QuorateError(
+      'no-way-back',
+      `the ceremony token cannot start ${what} (${started === undefined ? 'no response' : `status ${started.status}`})`,
+      {
+        hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
+      },
+    );
+  }
+}
+
+/** Whether the ceremony was interrupted between starting this operation as a test and recording the result. */
+export function wasBreakGlassTestInterrupted(
+  events: readonly RecordLine[],
+  { purpose, path }: Pick<AccessProbe, 'purpose' | 'path'>,
+): boolean {
+  const started = events.findLastIndex((one) => one.event === 'capability.testing' && one.purpose === purpose);
+  return started > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`));
+}
+
+/** Vault needs the nonce to cancel a rekey from 1.20 on; the other servers ignore it. */
+async function cancel(
+  session: PeerSession,
+  path: string,
+  running: Readonly<Record<string, unknown>>,
+): Promise<VaultResponse> {
+  const { nonce } = running;
+  return session.request('DELETE', path, typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined);
+}
+
+async function mustRead(session: PeerSession, path: string): Promise<Readonly<Record<string, unknown>>> {
+  const reply = await session.request('GET', path);
+  if (reply.status === 200) return getResponseData(reply);
+  throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {
+    hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
+  });
+}
+
+/**
+ * Revokes the session's own token and proves that the server no longer knows it.
+ * A lost reply is settled by the proof: the token is looked up afterwards in any case.
+ * @throws QuorateError `server-error` while the token still lives or nobody can tell.
+ */
+export async function revokeTokenAndVerify(
+  run: CeremonyContext,
+  session: PeerSession,
+  accessor: string,
+): Promise<void> {
+  let lost: QuorateError | undefined;
+  try {
+    await session.request(...apiCall('tokenRevokeSelf'), {}, { signal: run.signal });
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    lost = error;
+  }
+  const look = await session.request(...apiCall('tokenLookupSelf'));
+  if (look.status !== 403) {
+    throw new QuorateError('server-error', `the root token may still be valid (lookup-self returned ${look.status})`, {
+      hint: 'Resume the ceremony: it revokes the root token again, and verifies the revocation.',
+    });
+  }
+  await run.record({
+    event: 'token.revoked',
+    accessor,
+    proof: `GET auth/token/lookup-self returns 403${lost === undefined ? '' : ' (the response to the revocation was lost)'}`,
+  });
+}
+
+/**
+ * Counts the root tokens that are left, where the login may list accessors.
+ * @returns the number, or undefined when this login may not look.
+ */
+export async function countRootTokens(session: PeerSession): Promise<number | undefined> {
+  try {
+    return (await listRootTokens(session)).length;
+  } catch (error) {
+    if (isQuorateError(error, 'denied')) return undefined;
+    throw error;
+  }
+}

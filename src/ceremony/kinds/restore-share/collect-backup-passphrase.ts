@@ -1,0 +1,144 @@
+import { join } from 'node:path';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
+import type { Secret } from '../../../core/secret.ts';
+import { createPassphrasePieceReceiver } from '../../../wallet/backup/passphrase-piece-encryption.ts';
+import { getPassphrasePiecePath, readBackupFile, type SignedBackupManifest } from '../../../wallet/backup/manifest.ts';
+import { identifyPassphrasePieceOwner } from '../../../wallet/backup/passphrase-pieces.ts';
+import type { MpcNode } from '../../../wallet/shares/mpc-node-types.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import type { RemoteCustodians } from '../../remote/remote-custodians-interface.ts';
+import { collectRemoteShares } from '../../remote/collect-shares.ts';
+import { findUnrecordedParticipants } from '../../people/participants.ts';
+
+export interface ShareBackupSource {
+  readonly folder: string;
+  readonly signed: SignedBackupManifest;
+  readonly node: MpcNode;
+}
+
+/** The pieces that were accepted, by custodian. The caller wipes them. */
+type Pieces = Map<string, Secret>;
+
+const WANTED = 'the backup pieces';
+/** Asking again does not help with these. */
+const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
+
+/** Fills `pieces` up to the backup's threshold. @throws QuorateError `ceremony-interrupted` when too few come. */
+export async function collectBackupPassphrasePieces(
+  run: CeremonyContext,
+  source: ShareBackupSource,
+  pieces: Pieces,
+): Promise<void> {
+  const { threshold } = source.signed.manifest;
+  await (run.remote === undefined
+    ? collectHere(run, source, pieces)
+    : collectRemotely(run, run.remote, source, pieces));
+  if (pieces.size >= threshold) return;
+  throw new QuorateError(
+    'ceremony-interrupted',
+    `only ${pieces.size} of ${threshold} pieces of the backup passphrase were submitted; nothing was changed`,
+    {
+      hint: 'The pieces of the backup passphrase are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
+    },
+  );
+}
+
+async function collectHere(run: CeremonyContext, source: ShareBackupSource, pieces: Pieces): Promise<void> {
+  const { header, threshold, custodians } = source.signed.manifest;
+  while (pieces.size < threshold) {
+    let who: string | undefined;
+    try {
+      const given = await run.people.nextShare({
+        cluster: `backup of ${header.node}, epoch ${header.epoch}`,
+        needed: threshold,
+        given: pieces.size,
+        shares: custodians.length,
+        present: [...pieces.keys()],
+        peers: [],
+        wanted: WANTED,
+        holders: custodians.map(({ name }) => name),
+        issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getPassphrasePiecePath(name))])),
+      });
+      if (given === null) return;
+      who = given.who;
+      run.people.say(`  accepted from ${await accept(run, source, pieces, given.text, who)}`);
+    } catch (error) {
+      rethrowUnexpected(error);
+      if (FATAL_ERROR_CODES.has(error.code)) throw error;
+      await run.record({ event: 'share.refused', who, reason: error.code });
+      await run.people.refused(error);
+    }
+  }
+}
+
+async function collectRemotely(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  source: ShareBackupSource,
+  pieces: Pieces,
+): Promise<void> {
+  const { folder, signed, node } = source;
+  const { threshold, custodians } = signed.manifest;
+  const { request, open } = await createPassphrasePieceReceiver(node, signed);
+  const messages = [];
+  for (const { name, encrypted } of custodians) {
+    try {
+      const bytes = await readBackupFile(folder, getPassphrasePiecePath(name), encrypted);
+      messages.push({ holder: name, ciphertext: Buffer.from(bytes).toString('base64'), single: false });
+    } catch (error) {
+      // The other custodians may be enough, and this one can bring their file from another copy.
+      rethrowUnexpected(error);
+      run.people.say(`  ${error.message}`);
+    }
+  }
+  await collectRemoteShares(run, remote, {
+    task: { give: 'backup-piece', ...request, manifest: { text: signed.text, signature: signed.signature }, messages },
+    set: { name: WANTED },
+    signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
+    admit: async ({ custodian, piece }) => {
+      if (piece === undefined)
+        throw new QuorateError(
+          'receipt-invalid',
+          `the signed receipt from ${custodian} contains no piece of the backup passphrase`,
+        );
+      await accept(run, source, pieces, await open(piece), custodian);
+    },
+    look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),
+  });
+}
+
+/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`. */
+async function accept(
+  run: CeremonyContext,
+  source: ShareBackupSource,
+  pieces: Pieces,
+  piece: Secret,
+  who: string | undefined,
+): Promise<string> {
+  try {
+    const { custodian, x } = identifyPassphrasePieceOwner(source.signed.manifest, piece, who);
+    const { name, pgp, ssh } = custodian;
+    if (pieces.has(name))
+      throw new QuorateError('share-duplicate', `${name}'s piece of the backup passphrase was already submitted`);
+    for (const event of findUnrecordedParticipants(
+      [{ event: 'participant', role: 'custodian', name, pgp, ssh }],
+      run.events,
+    )) {
+      await run.record(event);
+    }
+    await run.record({
+      event: 'share.accepted',
+      who: name,
+      x,
+      fingerprint: `sha256:${custodian.piece}`,
+      peer: source.node.name,
+      request: 'backup piece',
+      expected: { manifest: true },
+      actual: { progress: pieces.size + 1 },
+    });
+    pieces.set(name, piece.clone());
+    return name;
+  } finally {
+    piece.wipe();
+  }
+}

@@ -1,0 +1,51 @@
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { withPeerSession } from '../../cluster/active-node.ts';
+import { testAutoUnsealEncryption } from '../../rotation/check-seal-can-encrypt.ts';
+import type { PeerStatus } from '../../cluster/peer-status.ts';
+
+const OVERRIDE = 'quorate seal --without-quorum';
+const SEVERAL_HSMS =
+  'A seal with several HSMs can unseal with its threshold of HSMs, but needs encrypt_min of them to encrypt. Run quorate hsm doctor to see which HSMs respond.';
+
+/**
+ * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
+ * has the last usable copy of the keys.
+ * @returns the name of the peer that was asked.
+ * @throws QuorateError `preflight-failed` when the seal fails or cannot be tested.
+ */
+export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<string> {
+  const active = surveys.find(({ state }) => state === 'active');
+  if (active === undefined) throw untested('there is no active node');
+  const { peer, seal } = active;
+  const storage = seal?.storageType ?? '';
+  if (storage !== '' && storage !== 'raft') throw untested(`the test needs Raft storage, and this is ${storage}`);
+  const trial = await tryOn(run, peer);
+  if (trial.result === 'encrypts') return peer.name;
+  if (trial.result === 'unknown') throw untested(trial.why);
+  const risk =
+    seal?.type === 'quorate-kms'
+      ? `${SEVERAL_HSMS} If too few respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal it anyway`
+      : `${AUTO_UNSEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
+  throw new QuorateError(
+    'preflight-failed',
+    `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
+    { hint: `${risk}: ${OVERRIDE}` },
+  );
+}
+
+/** A key service that does not answer makes the request time out. */
+function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof testAutoUnsealEncryption> {
+  return withPeerSession(run, peer, testAutoUnsealEncryption).catch((error: unknown) => {
+    rethrowUnexpected(error);
+    throw untested(error.message);
+  });
+}
+
+function untested(why: string): QuorateError {
+  return new QuorateError('preflight-failed', `nothing was sealed, because auto-unseal could not be tested: ${why}`, {
+    hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE}`,
+  });
+}

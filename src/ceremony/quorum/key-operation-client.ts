@@ -1,0 +1,131 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
+import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
+import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
+import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import type { ActiveNodeSession } from '../cluster/active-node.ts';
+import { type Share, encodeShareAsHex } from '../shares/share.ts';
+import { fetchKeyOperationStatus, type KeyOperationStatus, parseShareResponse } from './key-operation-responses.ts';
+import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
+
+export type KeyOperationKind = Extract<
+  ProductSpecificEndpointName,
+  'rotate-root-key' | 'rotate-recovery-key' | 'generate-root'
+>;
+
+interface Options {
+  /** The operation's own; any that runs where it is left out. */
+  readonly nonce?: string;
+  /** It is the verification of new shares. */
+  readonly verifies?: boolean;
+  /** Nothing is verified: it takes effect with its last share. */
+  readonly vanishes?: boolean;
+  /** Looked at before each status: what another peer says would be of another operation. */
+  readonly leadership?: ActiveNodeSession;
+}
+
+/**
+ * An operation on the peer that leads: `rotate/*` and `generate-root-token` of OpenBao, `rekey/*` and `generate-root` of
+ * Vault. All of its state is in that one server's memory.
+ */
+export class ServerKeyOperation implements QuorumOperation {
+  readonly peer: string;
+  readonly request: string;
+  readonly knowsShares: boolean;
+  readonly vanishes: boolean;
+  readonly #session: PeerSession;
+  readonly #path: string;
+  readonly #giveCall: ApiCall<'PUT'>;
+  readonly #options: Options;
+
+  private constructor(session: PeerSession, path: string, giveCall: ApiCall<'PUT'>, options: Options) {
+    const { verifies = false, vanishes = verifies } = options;
+    this.peer = session.peer.name;
+    this.request = giveCall.join(' ');
+    // A new share that is given twice counts twice (OpenBao 2.7.2).
+    this.knowsShares = !verifies;
+    this.vanishes = vanishes;
+    this.#session = session;
+    this.#path = path;
+    this.#giveCall = giveCall;
+    this.#options = options;
+  }
+
+  static async on(session: PeerSession, purpose: KeyOperationKind, options: Options = {}): Promise<ServerKeyOperation> {
+    const at = { operation: await session.peer.endpoint(purpose) };
+    if (options.verifies === true) {
+      const verify = apiCall('submitVerificationShare', at);
+      return new ServerKeyOperation(session, readPath('readVerificationStatus', at), verify, options);
+    }
+    const give = apiCall('submitShare', at);
+    if (purpose !== 'generate-root') {
+      return new ServerKeyOperation(session, readPath('readRotationStatus', at), give, options);
+    }
+    return new ServerKeyOperation(session, readPath('readRootAttempt', at), give, { ...options, vanishes: true });
+  }
+
+  async status(signal: AbortSignal = new AbortController().signal): Promise<ShareSubmissionProgress> {
+    await this.#options.leadership?.check({ signal });
+    const found = await fetchKeyOperationStatus(this.#session, this.#path);
+    const { nonce: own = found?.nonce ?? '' } = this.#options;
+    if (found?.nonce !== own) return { state: 'gone', nonce: own, progress: 0, required: found?.required ?? 0 };
+    const { nonce, progress, required, verificationNonce } = found;
+    return { state: verificationNonce === '' ? 'collecting' : 'complete', nonce, progress, required };
+  }
+
+  async give(share: Share, nonce: string): Promise<ShareSubmissionResponse> {
+    const key = encodeShareAsHex(share);
+    try {
+      return parseShareResponse(this.peer, await this.#session.request(...this.#giveCall, { key, nonce }));
+    } catch (error) {
+      if (!isQuorateError(error) || error.code === 'denied' || error.code === 'bug') throw error;
+      if (error instanceof AutoUnsealError) throw error;
+      return { kind: 'unclear', code: error.code, why: error.message };
+    } finally {
+      key.wipe();
+    }
+  }
+
+  async cancel(nonce: string): Promise<void> {
+    await cancelKeyOperation(this.#session, this.#path, nonce);
+  }
+}
+
+/**
+ * Cancels the operation with this nonce and no other, and sees that it is gone; a lost reply is settled by that. The
+ * verification of new shares begins again with another nonce: what was given of them is dropped, and they stay.
+ * @returns what it was right before; undefined where it was not there any more.
+ * @throws QuorateError as `fetchKeyOperationStatus`; `server-error` too where it is still there.
+ */
+export async function cancelKeyOperation(
+  session: PeerSession,
+  path: string,
+  nonce: string,
+  timeout?: number,
+): Promise<KeyOperationStatus | undefined> {
+  const before = await fetchKeyOperationStatus(session, path, timeout);
+  if (before?.nonce !== nonce) return undefined;
+  // Later releases of HashiCorp Vault want the nonce with it; the others do not look.
+  const options = omitUndefined({ timeout });
+  const reply = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
+    rethrowUnlessQuorateError(error);
+    return undefined;
+  });
+  const after = await fetchKeyOperationStatus(session, path, timeout);
+  if (after?.nonce !== nonce) return before;
+  if (reply !== undefined && reply.status >= 300) throw toResponseError(session.peer.name, `DELETE ${path}`, reply);
+  throw new QuorateError(
+    'server-error',
+    `${session.peer.name} still reports the cancelled key operation as in progress`,
+  );
+}
+
+/** How to cancel an operation by hand, for a hint. Vault refuses to cancel a rekey without its nonce. */
+export function formatCancelCommand(peer: Pick<Peer, 'name' | 'address'>, path: string, nonce: string): string {
+  if (getVaultCliName() !== 'vault' || !path.startsWith('sys/rekey')) return `DELETE ${path} on ${peer.name} itself`;
+  const target = path.startsWith('sys/rekey-recovery-key') ? ' -target=recovery' : '';
+  return `vault operator rekey -address=${peer.address}${target} -cancel -nonce=${nonce}`;
+}

@@ -1,0 +1,48 @@
+import * as v from 'valibot';
+import { canonicalJson } from '../record/line-format.ts';
+import { rosterSchema } from '../roster/schema.ts';
+import { personNameSchema } from '../engine/ceremony-script-schema.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './single-line-message-encoding.ts';
+import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
+
+/** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */
+
+const statusSchema = v.strictObject({
+  status: v.literal(1),
+  ceremony: v.string(),
+  session: ceremonySessionSignatureSchema,
+  /** The sequence number of the latest invitation. */
+  invitation: v.number(),
+  /** `collecting` while that invitation wants shares, `working` between invitations. */
+  state: v.picklist(['collecting', 'working', 'complete', 'stopped']),
+  /** The custodians whose receipts count for that invitation. */
+  received: v.array(personNameSchema),
+  /** The custodians who may send their share now. */
+  turns: v.array(personNameSchema),
+  /** Receipts that were refused, by the digest of their line. */
+  refused: v.array(v.strictObject({ digest: v.string(), code: v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/)) })),
+  /** The roster that a complete ceremony has put into effect. */
+  roster: v.optional(rosterSchema),
+});
+
+export type CeremonyStatusMessage = v.InferOutput<typeof statusSchema>;
+
+const KIND = 'quorate-status';
+
+export function renderCeremonyStatusMessage(status: CeremonyStatusMessage): string {
+  return encodePasteableMessage(KIND, canonicalJson(status));
+}
+
+/** Returns undefined unless the line is a status message with a valid signature. */
+export function parseCeremonyStatusMessage(line: string): CeremonyStatusMessage | undefined {
+  const parsed = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
+  const checked = v.safeParse(statusSchema, parsed);
+  return checked.success && hasValidCeremonySessionSignature('status', parsed as CeremonyStatusMessage)
+    ? checked.output
+    : undefined;
+}
+
+export const isCeremonyEndMessage = ({ state }: CeremonyStatusMessage): boolean =>
+  state === 'complete' || state === 'stopped';
+
+export const buildCeremonyStatusFileName = (ceremony: string): string => `${ceremony}.status`;

@@ -1,0 +1,70 @@
+import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
+import type { Roster, RosterEntry } from '../../roster/schema.ts';
+import type { CeremonyInvitation } from '../invitation.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../custodian-receipt.ts';
+
+/** What a custodian consents to. The text comes from the task, which decides where the share goes, not from the title. */
+
+/** The steps that test the new shares right before `RETIRE_OLD_SHARES_STEP`. */
+const NEW_SHARE_TESTS = new Set(['cold', 'live']);
+const MAX_LISTED_NAMES = 6;
+
+export function formatNameList(names: readonly string[]): string {
+  const rest = names.length - MAX_LISTED_NAMES;
+  return rest > 1 ? `${names.slice(0, MAX_LISTED_NAMES).join(', ')} and ${rest} more` : names.join(', ');
+}
+
+export function findRosterEntryByCustodian(roster: Roster | undefined, holder: string): RosterEntry | undefined {
+  return roster?.shares.find((entry) => entry.holder === holder);
+}
+
+/** Whether the invitation wants anything from this custodian. */
+export function isCustodianInvited({ task, roster }: CeremonyInvitation, custodian: string): boolean {
+  if (task.give === 'proof') return task.messages.some(({ holder }) => holder === custodian);
+  return findRosterEntryByCustodian(roster, custodian) !== undefined;
+}
+
+/** Returns the purpose for which a share leaves the machine, or undefined if it stays there. */
+export function describeWhyShareIsRequested({ task, step, namespace }: CeremonyInvitation): string | undefined {
+  switch (task.give) {
+    case 'unseal':
+      return `to unseal ${namespace === undefined ? formatNameList(task.peers) : `the namespace ${namespace}`}`;
+    case 'rotation':
+      if (task.use === 'rotation') return 'to authorise the rotation';
+      return step.id === RETIRE_OLD_SHARES_STEP ? 'to verify that it no longer works' : 'to test it in a drill';
+    case 'verification':
+      return 'to put the new shares into effect';
+    case 'root-token':
+      return 'to generate a root token';
+    case 'nothing':
+    case 'proof':
+    case 'backup-piece':
+      return undefined;
+  }
+}
+
+/**
+ * A rotation closes with two tests in a row: the new shares work, and the old ones do not. One question names both.
+ * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
+ */
+export function findOldShareFingerprintToTest(
+  invitation: CeremonyInvitation,
+  { kind, script }: LoadedCeremonyScript,
+  ownRoster: Roster | undefined,
+  custodian: string,
+): string | undefined {
+  if (!NEW_SHARE_TESTS.has(invitation.step.id)) return undefined;
+  if (!kind.steps(script, new Map()).some(({ id }) => id === RETIRE_OLD_SHARES_STEP)) return undefined;
+  const old = findRosterEntryByCustodian(ownRoster, custodian)?.fingerprint.sha256;
+  return old === findRosterEntryByCustodian(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
+}
+
+/** Whether the invitation is the second test, and wants exactly the old share that the question named. */
+export function isOldShareRejectionTest(
+  { task, step, roster }: CeremonyInvitation,
+  custodian: string,
+  oldShare: string,
+): boolean {
+  const isDrill = task.give === 'rotation' && task.use === 'drill' && step.id === RETIRE_OLD_SHARES_STEP;
+  return isDrill && findRosterEntryByCustodian(roster, custodian)?.fingerprint.sha256 === oldShare;
+}

@@ -1,0 +1,117 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { SealStatus } from '../../vault/cluster/peer.ts';
+import type { SubmittedShare } from '../shares/share-prompt.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withActivePeerSession } from '../cluster/active-node.ts';
+import type { ShareInput } from '../people/participant-prompts.ts';
+import { encodeShareAsHex } from '../shares/share.ts';
+import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-peers.ts';
+import { unsealPeers } from '../unseal/unseal-peers.ts';
+import { waitForRaftReplication } from './wait-for-replication.ts';
+import { isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
+import { runShareDrill } from './test-shares-with-trial-rekey.ts';
+import { getNewShareSet, type RotationPlan } from './plan.ts';
+import { collectSharesLocally } from '../quorum/collect-shares-locally.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { pollUntil } from '../../core/retry.ts';
+
+const FOLLOWER_TIMEOUT_MS = 60_000;
+const SEAL_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 250;
+
+/**
+ * The cold proof in a namespace. A standby that restarts follows the leader into it without any share (OpenBao 2.7.2),
+ * so that it would prove nothing: the namespace itself is sealed, and opened with the new shares. They are all at hand,
+ * and a drill has shown them to be live, before it is sealed: it is away for a moment only.
+ */
+export function createNamespaceUnsealCheckStep(plan: RotationPlan, namespace: string): CeremonyStep {
+  return {
+    id: 'cold',
+    title: `check the new shares in a drill, then seal ${namespace} and unseal it with them`,
+    who: 'custodians',
+    done: isNewKeyVerified,
+    run: (run) => coldUnseal(run, plan, namespace),
+  };
+}
+
+async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: string): Promise<void> {
+  const set = getNewShareSet(run, plan);
+  const held: SubmittedShare[] = [];
+  try {
+    // Sealed already: an interruption of this step.
+    if ((await selectPeersToUnseal(run, await fetchClusterStatus(run))).sealed.length === 0) {
+      await waitForRaftReplication(run, true);
+      // Remote custodians keep theirs: what the drill takes from them is at hand.
+      const isRoom = run.remote === undefined;
+      if (
+        isRoom &&
+        (await collectSharesLocally(run, set, plan.threshold, (one) => held.push(one))).size < plan.threshold
+      ) {
+        throw new QuorateError('ceremony-interrupted', 'too few new shares were entered; nothing was sealed', {
+          hint: 'Resume the ceremony when enough custodians are present.',
+        });
+      }
+      const { opens } = await runShareDrill(replaying(run, held), plan.purpose, set, { refusalIsAnswer: true });
+      if (!opens) {
+        throw new QuorateError('shares-wrong', `the server rejected the new shares, so ${namespace} was not sealed`, {
+          hint: 'Do not seal or restart anything, and keep both sets of shares. Resume the ceremony.',
+        });
+      }
+      await seal(run, namespace);
+    }
+    await unseal(replaying(run, held), set, plan, namespace);
+  } finally {
+    for (const { share } of held.splice(0)) share.bytes.wipe();
+  }
+  await recordNewKeyVerified(run, `${namespace} was sealed, then unsealed with only the new shares`);
+  run.people.say(`  verified by sealing and unsealing ${namespace}: the NEW shares are valid`);
+  const [behind] = await waitForNamespaceStandbys(run, FOLLOWER_TIMEOUT_MS);
+  if (behind === undefined) return;
+  throw new QuorateError('not-ready', `${behind.peer}: ${behind.why}`, {
+    hint: 'Find out why the peer does not follow the leader, fix it, then resume the ceremony.',
+  });
+}
+
+/** People who give what is held, in their order; after that they are asked. */
+function replaying(run: CeremonyContext, held: readonly SubmittedShare[]): CeremonyContext {
+  const left = [...held];
+  const nextShare: CeremonyContext['people']['nextShare'] = async (request): Promise<ShareInput | null> => {
+    const next = left.shift();
+    return next === undefined ? run.people.nextShare(request) : { text: encodeShareAsHex(next.share) };
+  };
+  return overrideCeremonyContext(run, { people: { nextShare } });
+}
+
+async function seal(run: CeremonyContext, namespace: string): Promise<void> {
+  await run.record({ event: 'note', text: `sealing ${namespace} to test the new shares` });
+  await withActivePeerSession(run, async (session) => {
+    const { peer } = session;
+    const { status } = await session.inNamespace('').request('POST', peer.sealPath, {});
+    await run.record({ event: 'write', peer: peer.name, request: `POST ${peer.sealPath}`, fields: [], status });
+    const { signal } = run;
+    const look = (): Promise<SealStatus> => peer.sealStatus({ signal });
+    const isSealed = ({ sealed }: SealStatus): boolean => sealed;
+    if (isSealed(await pollUntil(look, isSealed, { timeoutMs: SEAL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal })))
+      return;
+    throw new QuorateError('not-ready', `${namespace} is still unsealed (status ${status})`, {
+      hint: `Grant the ceremony token update on ${peer.sealPath}, then resume the ceremony.`,
+    });
+  });
+}
+
+async function unseal(run: CeremonyContext, set: ShareSet, plan: RotationPlan, namespace: string): Promise<void> {
+  const { sealed, away } = await selectPeersToUnseal(run, await fetchClusterStatus(run));
+  for (const { seal: wants } of sealed) {
+    if (wants.threshold === plan.threshold && wants.shares === plan.shares) continue;
+    const numbers = `${wants.threshold} of ${wants.shares}`;
+    throw new QuorateError('not-ready', `${namespace} still requires ${numbers} shares, as before the rotation`, {
+      hint: `Run quorate unseal --namespace ${namespace} with the old shares. Then resume the ceremony.`,
+    });
+  }
+  const [still] = await unsealPeers(run, sealed, { set, absent: away });
+  if (still === undefined) return;
+  throw new QuorateError('not-ready', `${namespace} is sealed: ${still.why}`, {
+    hint: 'Resume the ceremony with more of the new shares.',
+  });
+}

@@ -1,0 +1,181 @@
+import { createHmac, createHash, pbkdf2Sync, randomBytes } from 'node:crypto';
+import {
+  type DatabaseConnector,
+  type DatabaseSession,
+  type DatabaseAddress,
+  createIdentifierQuoter,
+} from '../drivers/driver-interface.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { Secret } from '../../core/secret.ts';
+import { readMysqlGrants } from '../mysql-accounts.ts';
+import { listMongodbSessions, readMongodbPrivileges, listMongodbSuperusers } from '../mongodb-accounts.ts';
+
+/** Somebody's session on the database with the connection's account. */
+export interface DatabaseAccountSession {
+  readonly id: string;
+  /** Where it comes from, as far as the database tells. */
+  readonly from: string;
+}
+
+/** Another administrator of the database: who can give the connection's account a new password when the server lost its own. */
+export interface SecondDatabaseAdmin {
+  /**
+   * That the account is there, that this administrator is somebody else and can alter it, and that the account is not
+   * the only superuser. Changes nothing. @throws QuorateError `database-account-unfit`.
+   */
+  check(): Promise<void>;
+  /** Who is logged in with the account right now. @throws as a query. */
+  sessions(): Promise<readonly DatabaseAccountSession[]>;
+  /**
+   * @throws QuorateError `database-failed`, `database-unreachable`, `database-timeout`: it is not known then whether it
+   *   took effect.
+   */
+  setPassword(password: Secret): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface SecondAdminRequest {
+  readonly target: DatabaseAddress;
+  readonly user: string;
+  readonly password: Secret;
+  readonly account: string;
+}
+
+/** @throws QuorateError as `Databases.open`. */
+export async function connectAsSecondAdmin(
+  databases: DatabaseConnector,
+  { target, user, password, account }: SecondAdminRequest,
+): Promise<SecondDatabaseAdmin> {
+  if (user === account)
+    throw unfit(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
+  const session = await databases.open(target, user, password).catch((error: unknown) => {
+    if (!isQuorateError(error, 'database-denied')) throw error;
+    throw new QuorateError('database-denied', `the second administrator ${user}: ${error.message}`, {
+      hint: `Check the user name and password. ${error.hint ?? ''}`.trim(),
+    });
+  });
+  if (target.engine === 'mongodb') return mongodb(session, user, account);
+  return target.engine === 'postgresql' ? postgresql(session, user, account) : mysql(session, user, account);
+}
+
+function unfit(what: string, hint = 'Name another database administrator with --second-admin.'): QuorateError {
+  return new QuorateError('database-account-unfit', what, { hint });
+}
+
+const missing = (account: string): QuorateError =>
+  unfit(`the database has no user ${account}`, 'Check that --target is the right database.');
+
+const onlySuperuser = (account: string): QuorateError =>
+  unfit(
+    `${account} is the only superuser of this database server, and must not be rotated`,
+    'Create a dedicated account for the connection: quorate db setup FILE --account-sql prints the SQL.',
+  );
+
+function postgresql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+  const role = createIdentifierQuoter('postgresql')(account);
+  return {
+    async check() {
+      const [row] = await session.query(
+        `SELECT r.rolsuper AS super, r.rolconnlimit AS most,
+           (SELECT count(*)::int FROM pg_roles o WHERE o.rolsuper AND o.rolcanlogin AND o.oid <> r.oid) AS others
+         FROM pg_roles r WHERE r.rolname = $1`,
+        [account],
+      );
+      if (row === undefined) throw missing(account);
+      if (row['super'] === true && row['others'] === 0) {
+        throw onlySuperuser(account);
+      }
+      // To what it is already: it takes the same right as a new password does.
+      await session
+        .query(`ALTER ROLE ${role} CONNECTION LIMIT ${String(Number(row['most']))}`)
+        .catch((error: unknown) => {
+          if (!isQuorateError(error, 'database-denied')) throw error;
+          throw unfit(`${user} may not alter ${account}, so could not reset its password if it is lost`);
+        });
+    },
+    async sessions() {
+      const rows = await session.query(
+        "SELECT pid::text AS id, coalesce(host(client_addr), '(not told)') AS at FROM pg_stat_activity WHERE usename = $1",
+        [account],
+      );
+      return rows.map((row) => ({ id: String(row['id']), from: String(row['at']) }));
+    },
+    async setPassword(password) {
+      // The database's statement log then never sees the password.
+      await session.query(`ALTER ROLE ${role} PASSWORD '${computeScramVerifier(password)}'`);
+    },
+    close: () => session.close(),
+  };
+}
+
+/**
+ * What PostgreSQL stores for a password, RFC 5803 section 3 in its own notation:
+ * https://www.postgresql.org/docs/current/catalog-pg-authid.html. The password has to be plain ASCII.
+ */
+export function computeScramVerifier(password: Secret, salt: Uint8Array = randomBytes(16), rounds = 4096): string {
+  const salted = password.expose((bytes) => pbkdf2Sync(bytes, salt, rounds, 32, 'sha256'));
+  const keyed = (name: string): Buffer => createHmac('sha256', salted).update(name).digest();
+  const client = keyed('Client Key');
+  const stored = createHash('sha256').update(client).digest('base64');
+  const server = keyed('Server Key').toString('base64');
+  client.fill(0);
+  salted.fill(0);
+  return `SCRAM-SHA-256$${rounds}:${Buffer.from(salt).toString('base64')}$${stored}:${server}`;
+}
+
+function mysql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+  const hosts = async (): Promise<readonly string[]> =>
+    (await session.query('SELECT host AS at FROM mysql.user WHERE user = ?', [account])).map((row) =>
+      String(row['at']),
+    );
+  return {
+    async check() {
+      const there = await hosts().catch((error: unknown) => {
+        if (!isQuorateError(error, 'database-denied')) throw error;
+        throw unfit(`${user} may not read mysql.user, which is needed to check the account ${account}`);
+      });
+      if (there.length === 0) throw missing(account);
+      const { own, supers } = await readMysqlGrants(session);
+      if (!own.has('CREATE USER')) throw unfit(`${user} may not alter users (CREATE USER)`);
+      if (!own.has('PROCESS')) throw unfit(`${user} may not see other users' sessions (PROCESS)`);
+      if (supers.has(account) && supers.size === 1) {
+        throw onlySuperuser(account);
+      }
+    },
+    async sessions() {
+      const rows = await session.query('SELECT id, host AS at FROM information_schema.processlist WHERE user = ?', [
+        account,
+      ]);
+      return rows.map((row) => ({ id: String(row['id']), from: String(row['at']).replace(/:\d+$/, '') }));
+    },
+    async setPassword(password) {
+      for (const host of await hosts())
+        await session.query('ALTER USER ?@? IDENTIFIED BY ?', [account, host, password.exposeText()]);
+    },
+    close: () => session.close(),
+  };
+}
+
+/** For an account in the database `admin`. */
+function mongodb(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+  return {
+    async check() {
+      const { may, hasCluster } = await readMongodbPrivileges(session);
+      for (const action of ['changePassword', 'viewUser']) {
+        if (!may(action, 'admin')) throw unfit(`${user} may not alter users (${action} on admin)`);
+      }
+      if (!hasCluster) throw unfit(`${user} may not see other users' sessions (inprog)`);
+      const [row] = await session.query(JSON.stringify({ usersInfo: account }));
+      if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missing(account);
+      const supers = await listMongodbSuperusers(session);
+      if (supers.length === 1 && supers[0] === account) {
+        throw onlySuperuser(account);
+      }
+    },
+    sessions: async () => (await listMongodbSessions(session)).filter((one) => one.user === account),
+    async setPassword(password) {
+      await session.query(JSON.stringify({ updateUser: account, pwd: password.exposeText() }));
+    },
+    close: () => session.close(),
+  };
+}

@@ -1,0 +1,55 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { MpcNodeDeployment } from '../mpc-node-environment-variables.ts';
+import { parseIntegerOption } from '../../cli/integer-option.ts';
+import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../../wallet/cli/load-wallet.ts';
+
+export const nodeDeploymentOptions = {
+  ...walletOptions,
+  wait: { value: 'SECONDS', description: 'how long an MPC node waits for its Vault server (default: 300)' },
+  tls: { description: 'issue and renew a TLS certificate for each MPC node, for node-to-node traffic' },
+} as const;
+
+interface Deployments {
+  readonly known: ConfiguredWallet;
+  readonly all: readonly MpcNodeDeployment[];
+}
+
+/**
+ * Every node of a wallet as quorate.yaml describes it.
+ * @param program undefined where the nodes are to run none.
+ * @throws QuorateError as `loadConfiguredWallet`; `usage`.
+ */
+export async function loadNodeDeployments(
+  context: CommandContext,
+  name: string,
+  program: readonly string[] | undefined,
+  values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
+): Promise<Deployments> {
+  if (program?.length === 0)
+    throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
+  const known = await loadConfiguredWallet(context, name, values);
+  const wait = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
+  const clusters = (await context.config())?.clusters ?? {};
+  const tlsRoots = values.tls === true ? known.tlsRoots : undefined;
+  if (tlsRoots !== undefined) {
+    const { loadNodeTrustRoots } = await import('../../wallet/tls/root-certificate.ts');
+    await loadNodeTrustRoots(known.wallet, tlsRoots, [...known.wallet.nodes.keys()][0] ?? '');
+  }
+  const all = Object.entries(known.config.nodes).map(([node, { cluster, namespace, mount }]): MpcNodeDeployment => {
+    const described = clusters[cluster];
+    const addresses = described?.peers.map(({ address }) => address) ?? [];
+    if (addresses.length === 0) {
+      throw new QuorateError('cluster-unknown', `quorate.yaml lists no peers for ${node}'s cluster`);
+    }
+    const inside = namespace ?? described?.namespace;
+    const clusterId = described?.['cluster-id'];
+    return {
+      ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
+      ...{ addresses, mount, program: program ?? [], wait, safeguards: known.wallet },
+      ...omitUndefined({ namespace: inside, clusterId, tlsRoots }),
+    };
+  });
+  return { known, all };
+}

@@ -1,0 +1,71 @@
+import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
+import { listCeremonyScriptCustodians, loadCeremonyScript } from '../ceremony/engine/load-ceremony-script.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
+import { QuorateError } from '../core/errors.ts';
+import { readCeremonyTemplate } from '../core/files/ceremony-templates.ts';
+
+export interface CeremonyScriptFile {
+  readonly text: string;
+  readonly file: string;
+}
+
+/** The ceremonies of one rehearsal, as their scripts were written. */
+export interface RehearsalPlan {
+  readonly init: InitScript;
+  /** Whether `init` is the user's own script, to which nothing may be added. */
+  readonly isOwnInit: boolean;
+  /** The user's script of another kind, which runs on the cluster that `init` sets up. */
+  readonly ceremony?: BaseCeremonyScript;
+  /** The namespace that the user's script names. The rehearsal works in the root namespace. */
+  readonly namespace?: string | undefined;
+}
+
+/** The name of the administrator in a script that names none. */
+export const DEFAULT_ADMINISTRATOR_NAME = 'Administrator';
+
+/**
+ * Reads the script to rehearse; without one, the init template.
+ * @throws QuorateError as `loadCeremonyScript`.
+ */
+export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): Promise<RehearsalPlan> {
+  const template = await readCeremonyTemplate('init');
+  const init = (await loadCeremonyScript(template.text, template.file)).script as InitScript;
+  if (given === undefined) return { init, isOwnInit: false };
+  const { namespace, ...script } = (await loadCeremonyScript(given.text, given.file)).script;
+  if (script.ceremony === 'restore-share') {
+    throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
+      hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores nothing, or try quorate rehearse --scenario wallet.',
+    });
+  }
+  if (script.ceremony !== 'init')
+    return { init: { ...init, people: [] }, isOwnInit: false, ceremony: script, namespace };
+  const own = script as InitScript;
+  if (namespace === undefined) return { init: own, isOwnInit: true };
+  // The init of a namespace has no login and no audit device: its cluster has them.
+  const paths = new Set(own['first-writes'].map(({ path }) => path));
+  const writes = [...init['first-writes'].filter(({ path }) => !paths.has(path)), ...own['first-writes']];
+  return {
+    init: { ...own, 'first-writes': writes, 'ceremony-login': init['ceremony-login'], 'remote-custodians': true },
+    isOwnInit: false,
+    namespace,
+  };
+}
+
+/** The names of all who take part. */
+export function listParticipantNames({ init, ceremony }: RehearsalPlan): readonly string[] {
+  const names = [init, ...(ceremony === undefined ? [] : [ceremony])].flatMap((script) => [
+    ...listCeremonyScriptCustodians(script).map(({ name }) => name),
+    script.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME,
+    ...script.witnesses.map(({ name }) => name),
+  ]);
+  return [...new Set(names)];
+}
+
+/** Whether the script is for a cluster with an auto-unseal seal. */
+export function needsAutoUnseal({ ceremony }: RehearsalPlan): boolean {
+  if (ceremony?.ceremony === 'migrate-seal') return (ceremony as MigrateSealScript).from !== SHAMIR_SEAL_TYPE;
+  return ceremony?.ceremony === 'rotate-recovery-key' || (ceremony as { seal?: string } | undefined)?.seal === 'auto';
+}
+
+export const isAuditDevice = ({ path }: { readonly path: string }): boolean => path.startsWith('sys/audit/');

@@ -1,0 +1,141 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { toSignatureFileBaseName } from '../../ceremony/record/participants.ts';
+import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
+import { EXIT } from '../../core/errors.ts';
+import { readTextFile, writeNewFile } from '../../core/files/files.ts';
+import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
+import {
+  REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
+  WALLET_REHEARSAL_FILES,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_MPC_NODES,
+  MPC_NODE_TO_DESTROY_AND_RESTORE,
+  REHEARSAL_OPERATOR_NAME,
+  REHEARSAL_WALLET_NAME,
+} from './constants.ts';
+import {
+  buildMpcNodeShellCommand,
+  buildSignCommand,
+  buildSignerNameAndSshKeyFlags,
+  buildGnupgHomeEnvPrefix,
+} from './build-shell-commands.ts';
+import type { WalletScenarioContext } from './scenario-state.ts';
+import { createCancelledError } from '../scenario/shell.ts';
+import { rehearseMpcNodeEnrollment } from './keygen-sign-refresh-steps.ts';
+
+/* The steps from the loss of a node to the verified record of its restore. */
+
+const POLL_INTERVAL_MS = 50;
+/** Not the pair that drilled: any two custodians will do. */
+const RESTORING_CUSTODIANS = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians.slice(-REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD);
+
+export async function simulateMpcNodeLoss({ directory, transcript }: WalletScenarioContext): Promise<void> {
+  transcript.beginStep(
+    'loss',
+    `Destroy the MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} with all its keys, and try to sign`,
+  );
+  await transcript.run(MPC_NODE_TO_DESTROY_AND_RESTORE.name, `rm -r ${MPC_NODE_TO_DESTROY_AND_RESTORE.name}`);
+  const errors = await Promise.all(
+    REHEARSAL_MPC_NODES.map(async (node) => {
+      const outcome = await transcript.attempt(node.name, `${buildSignCommand(node, '00', 'loss')} --timeout 1`);
+      // A long message continues on indented lines.
+      const [, error] = /^error:? +(.*(?:\n +.*)*)/m.exec(outcome.stderr) ?? [];
+      if (outcome.status === EXIT.done || error === undefined) {
+        throw transcript.describeFailure(`${node.name} did not refuse to sign`, outcome);
+      }
+      return `${node.name} fails: ${error.replaceAll(`${directory}/`, '')}`;
+    }),
+  );
+  for (const error of errors) transcript.note(error);
+  transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
+}
+
+export async function rehearseMpcNodeKeyReplacement(scene: WalletScenarioContext): Promise<void> {
+  const { transcript } = scene;
+  transcript.beginStep(
+    'replace-key',
+    `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, pin it, and update the KV stores`,
+  );
+  const key = await rehearseMpcNodeEnrollment(scene, MPC_NODE_TO_DESTROY_AND_RESTORE);
+  await transcript.run(
+    REHEARSAL_OPERATOR_NAME,
+    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} --key ${key} --yes`,
+  );
+  await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares refresh ${REHEARSAL_WALLET_NAME}`);
+}
+
+/** @returns the folder of the ceremony's record, relative to the rehearsal's. */
+export async function rehearseShareRestore(scene: WalletScenarioContext, backup: string): Promise<string> {
+  const { directory, transcript } = scene;
+  transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
+  const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
+  await Promise.all([
+    transcript.run(
+      MPC_NODE_TO_DESTROY_AND_RESTORE.name,
+      `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE)} ${options}`,
+    ),
+    handOverPieces(scene),
+  ]);
+  const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
+  return join(WALLET_REHEARSAL_FOLDERS.records, name);
+}
+
+async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
+  const { directory, people, transcript } = scene;
+  const invitation = await waitForInvitation(scene);
+  const words = deriveVerificationWords(
+    parseCeremonyInvitation((await readTextFile(join(directory, invitation))).trim()),
+  ).join(' ');
+  transcript.note(
+    `The restore waits for the custodians. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its verification words aloud.`,
+  );
+  const receipts = await Promise.all(
+    RESTORING_CUSTODIANS.map(async (name) => {
+      const person = getSimulatedCustodian(people, name);
+      const receipt = `${name}.receipt`;
+      const options = `${buildSignerNameAndSshKeyFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
+      await transcript.run(
+        name,
+        `${buildGnupgHomeEnvPrefix(directory, person)} quorate ceremony join ${invitation} ${options}`,
+      );
+      return receipt;
+    }),
+  );
+  await transcript.run(REHEARSAL_OPERATOR_NAME, `mv ${receipts.join(' ')} ${WALLET_REHEARSAL_FOLDERS.handover}/`);
+}
+
+async function waitForInvitation({ directory, signal }: WalletScenarioContext): Promise<string> {
+  while (!signal.aborted) {
+    // The restore command creates the folder.
+    const names = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.handover)).catch(() => []);
+    const name = names.find((one) => one.endsWith('.invitation'));
+    if (name !== undefined) return join(WALLET_REHEARSAL_FOLDERS.handover, name);
+    await sleep(POLL_INTERVAL_MS);
+  }
+  throw createCancelledError();
+}
+
+/** @returns whether the record verifies, with the signatures of all its participants. */
+export async function signAndVerifyRestoreCeremonyRecord(
+  { directory, people, transcript }: WalletScenarioContext,
+  record: string,
+): Promise<boolean> {
+  transcript.beginStep('record', 'Sign the record of the restore, and verify it');
+  const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
+  const keys = await Promise.all(
+    signers.map(async (one) => {
+      await transcript.run(
+        one.name,
+        `quorate ceremony sign ${record} ${buildSignerNameAndSshKeyFlags(directory, one)}`,
+      );
+      return `${toSignatureFileBaseName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
+    }),
+  );
+  await writeNewFile(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));
+  const options = `--allowed-signers ${WALLET_REHEARSAL_FILES.allowedSigners} --require custodian --require administrator`;
+  const { status } = await transcript.attempt('auditor', `quorate ceremony verify ${record} ${options}`);
+  transcript.note(`The record ${status === EXIT.done ? 'verifies' : 'DOES NOT VERIFY'}.`);
+  return status === EXIT.done;
+}

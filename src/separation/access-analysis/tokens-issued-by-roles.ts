@@ -1,0 +1,264 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { createHash } from 'node:crypto';
+import type { ExportedEntity } from '../cluster-policy-export-schema.ts';
+import { globCovers } from './identity-matching.ts';
+import {
+  type ResolvedEntity,
+  buildNamespacedPolicyNames,
+  getRoleEntityAliasName,
+  getPolicyName,
+  type NamespacedRole,
+  type NamespacedPolicyName,
+  type ClusterAccessModel,
+  type SimulatedVaultToken,
+} from './cluster-model.ts';
+
+/** What policies lead to: see `PolicyEvaluator`. */
+interface PolicyRelevance {
+  matters(key: NamespacedPolicyName): boolean;
+  dependsOnHolder(key: NamespacedPolicyName): boolean;
+  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[];
+  searchKey(credential: SimulatedVaultToken): string;
+}
+
+/** What a login by a role gives, by who they are. */
+export interface TokensIssuedByRole {
+  /** To whom the role belongs, or to somebody whom the server does not know yet. */
+  readonly own: readonly SimulatedVaultToken[];
+  /** To those whom it knows, and who may be the ones that the role lets in. */
+  readonly known: readonly SimulatedVaultToken[];
+}
+
+export function listTokensIssuedByRole(
+  world: ClusterAccessModel,
+  judge: PolicyRelevance,
+  role: NamespacedRole,
+): TokensIssuedByRole {
+  const { namespace, accessor } = role;
+  const token = rolePolicies(world, role);
+  const depends = token.some((key) => judge.dependsOnHolder(key));
+  const as = (entity: ResolvedEntity): SimulatedVaultToken => ({
+    namespace,
+    token,
+    identity: entity.policies,
+    entity,
+    role,
+  });
+  const stranger: SimulatedVaultToken = {
+    namespace,
+    token,
+    identity: [],
+    role,
+    ...(depends ? { entity: predictEntityFromFirstLogin(role) } : {}),
+  };
+  const name = getRoleEntityAliasName(role);
+  if (name !== undefined) {
+    // Whoever logs in is always this one, and keeps what their entity is denied.
+    const [there] = world.entitiesNamed(accessor, name);
+    if (there === undefined) return { own: [stranger], known: [] };
+    return { own: there.entity.disabled ? [] : [as(there)], known: [] };
+  }
+  const known = world
+    .entitiesAt(accessor)
+    .filter(({ policies }) => depends || policies.some((key) => judge.matters(key)))
+    .filter(({ entity }) => !entity.disabled && canUseRole(entity, role));
+  return { own: [stranger], known: known.map(as) };
+}
+
+/** The entity that the server makes at a first login, as far as it can be foretold. Facts: the login paths of OpenBao 2.7. */
+export function predictEntityFromFirstLogin(role: NamespacedRole): ResolvedEntity {
+  const id = `new-${createHash('sha256').update([role.namespace, role.mount, role.kind, role.name].join(' ')).digest('hex').slice(0, 16)}`;
+  const name = getRoleEntityAliasName(role);
+  const isUser = role.type === 'userpass';
+  const alias = {
+    id: `${id}-alias`,
+    name: name ?? '',
+    mountAccessor: role.accessor,
+    metadata: isUser ? {} : { role: role.name, role_name: role.name },
+    customMetadata: {},
+  };
+  const entity = { id, name: id, disabled: false, policies: [], metadata: {}, merged: [] };
+  return {
+    entity: { ...entity, aliases: [alias] },
+    namespace: role.namespace,
+    policies: [],
+    template: {
+      ...entity,
+      groups: [],
+      aliases: [
+        { ...alias, ...(name === undefined ? { anyName: true } : {}), ...(isUser ? {} : { anyMetadata: true }) },
+      ],
+    },
+  };
+}
+
+/** The auth method's own groups that a directory's user is assigned to on the server. */
+export function listDirectoryGroups(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedRole[] {
+  if (role.groups.length === 0) return [];
+  return world.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
+}
+
+function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedPolicyName[] {
+  const names = [
+    ...role.policies,
+    ...listDirectoryGroups(world, role).flatMap(({ policies }) => policies),
+    ...(role.noDefault ? [] : ['default']),
+  ];
+  return [...new Set(buildNamespacedPolicyNames(role.namespace, names))].sort();
+}
+
+/**
+ * What an entity gets by each of its logins, but for those that only this one has: they are looked at by themselves.
+ * @param but logins of which that is said elsewhere.
+ */
+export function listEntityLoginTokens(
+  world: ClusterAccessModel,
+  judge: PolicyRelevance,
+  known: ResolvedEntity,
+  but: ReadonlySet<NamespacedRole>,
+): readonly SimulatedVaultToken[] {
+  const { entity, policies } = known;
+  if (entity.disabled) return [];
+  const matters = policies.some((key) => judge.matters(key));
+  const found = new Map<string, SimulatedVaultToken>();
+  for (const { mountAccessor: accessor, name, metadata } of entity.aliases) {
+    for (const role of world.openRolesAt(accessor)) {
+      if (but.has(role) || !canUseRole(entity, role)) continue;
+      const token = judge.speaking(rolePolicies(world, role));
+      // What a role gives to everybody is said of the role, and of those who are known to have used it.
+      const isUsed = metadata['role'] === role.name;
+      if (!isUsed && !matters && !token.some((key) => judge.dependsOnHolder(key))) continue;
+      const credential = { namespace: role.namespace, token, identity: policies, entity: known, role };
+      found.set(judge.searchKey(credential), credential);
+    }
+    // Who else gets in there is not known to be nobody.
+    if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
+    const isListed = world.rolesAt(accessor).some((role) => same(getRoleEntityAliasName(role) ?? '', name));
+    if (!isListed)
+      for (const credential of listEntityTokensWithoutRolePolicies(known))
+        found.set(judge.searchKey(credential), credential);
+  }
+  return [...found.values()];
+}
+
+/** Names there are never given twice: who is on no list does not come back. */
+const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
+
+/** Who an entity is without what its login adds. */
+export function listEntityTokensWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
+  if (entity.entity.disabled) return [];
+  const { namespace, policies } = entity;
+  return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];
+}
+
+/** Whether the entity can be the one that logs in by the role. So can one that cannot be distinguished. */
+function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean {
+  return aliases.some((alias) => {
+    if (alias.mountAccessor !== role.accessor) return false;
+    const { bound } = role;
+    switch (role.type) {
+      case 'approle':
+        return role.roleId === undefined || role.roleId === alias.name;
+      case 'userpass':
+      case 'radius':
+        return same(alias.name, role.name);
+      case 'ldap':
+        return role.kind === 'group' || same(alias.name, role.name);
+      case 'jwt':
+      case 'oidc': {
+        const subject = bound['bound_subject']?.[0];
+        return subject === undefined || bound['user_claim']?.[0] !== 'sub' || alias.name === subject;
+      }
+      case 'kubernetes':
+        return (
+          fits(bound['bound_service_account_names'], alias.metadata['service_account_name']) &&
+          fits(bound['bound_service_account_namespaces'], alias.metadata['service_account_namespace'])
+        );
+      default:
+        return true;
+    }
+  });
+}
+
+function same(a: string, b: string): boolean {
+  return a.toLowerCase() === b.toLowerCase();
+}
+
+function fits(allowed: readonly string[] | undefined, value: string | undefined): boolean {
+  return allowed === undefined || value === undefined || allowed.includes('*') || allowed.includes(value);
+}
+
+/**
+ * What tokens a token role gives to somebody. Facts: OpenBao 2.7, resolveTokenPolicies and resolveEntityAlias in
+ * internal/vault/token_store.go.
+ */
+export function listTokensIssuedByTokenRole(
+  world: ClusterAccessModel,
+  role: NamespacedRole,
+  maker: SimulatedVaultToken,
+): readonly SimulatedVaultToken[] {
+  const { namespace, token: rules } = role;
+  if (rules === undefined) return [];
+  const owner = rules.orphan ? {} : omitUndefined({ entity: maker.entity });
+  const identity = rules.orphan ? [] : maker.identity;
+  const others = impersonated(world, rules.aliases, role);
+  // The server creates an entity, without policies or groups, for an allowed alias that does not exist yet.
+  const hasUnusedAlias = rules.aliases.some(
+    (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
+  );
+  // Each policy alone: what another one denies can be left out.
+  return tokenRolePolicies(world, role, maker).flatMap((key): readonly SimulatedVaultToken[] => [
+    { namespace, token: [key], identity, ...owner },
+    ...(hasUnusedAlias ? [{ namespace, token: [key], identity: [] }] : []),
+    ...others.map((entity) => ({ namespace, token: [key], identity: entity.policies, entity })),
+  ]);
+}
+
+function tokenRolePolicies(
+  world: ClusterAccessModel,
+  role: NamespacedRole,
+  maker: SimulatedVaultToken,
+): readonly NamespacedPolicyName[] {
+  const own = world.namespace(role.namespace);
+  const there = buildNamespacedPolicyNames(role.namespace, own?.policies.map(({ name }) => name) ?? []);
+  // Without lists a part of what its maker has, as with auth/token/create.
+  if (!hasTokenRolePolicyLists(role)) return maker.namespace === role.namespace ? maker.token : [];
+  return there.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));
+}
+
+/** Whether tokens by a token role can have a policy of that name, whatever its maker has. */
+export function tokenRoleAllowsPolicy(role: NamespacedRole, name: string): boolean {
+  const { token } = role;
+  if (token === undefined || !hasTokenRolePolicyLists(role)) return false;
+  const { allowed, allowedGlobs, disallowed, disallowedGlobs } = token;
+  if (disallowed.includes(name) || matchesAny(disallowedGlobs, name)) return false;
+  return (
+    (allowed.length === 0 && allowedGlobs.length === 0) || allowed.includes(name) || matchesAny(allowedGlobs, name)
+  );
+}
+
+/** Whether a token role says itself which policies its tokens can have. */
+export function hasTokenRolePolicyLists({ token }: NamespacedRole): boolean {
+  if (token === undefined) return false;
+  return [token.allowed, token.allowedGlobs, token.disallowed, token.disallowedGlobs].some((list) => list.length > 0);
+}
+
+/** Entities that a token by this role can belong to. */
+function impersonated(
+  world: ClusterAccessModel,
+  aliases: readonly string[],
+  role: NamespacedRole,
+): readonly ResolvedEntity[] {
+  if (aliases.length === 0) return [];
+  return world
+    .entitiesAt(role.accessor)
+    .filter(({ entity }) =>
+      entity.aliases.some(
+        (alias) => alias.mountAccessor === role.accessor && matchesAny(aliases, alias.name.toLowerCase()),
+      ),
+    );
+}
+
+/** As the server matches globs: `*` is any text. */
+const matchesAny = (globs: readonly string[], text: string): boolean =>
+  globs.some((glob) => globCovers(glob.toLowerCase(), text));

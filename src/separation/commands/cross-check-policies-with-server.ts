@@ -1,0 +1,81 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { CommandContext } from '../../cli/command-context.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities-with-server.ts';
+import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
+import type { Peer } from '../../vault/cluster/peer.ts';
+import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
+
+/**
+ * Starts a temporary server on this machine for each kind of server that the exports are of, one after the other, puts
+ * the questions to it, and ends it.
+ * @throws QuorateError `server-unsupported` when it is not of the version of the exports; `program-missing`.
+ */
+export async function crossCheckWithTemporaryServer(
+  context: CommandContext,
+  exports: readonly ClusterPolicyExport[],
+  questions: readonly CapabilityQuery[],
+): Promise<CapabilityComparison> {
+  return context.output.progress('checking the policies with a temporary server', async () => {
+    const flavours = [...new Set(exports.map(({ flavour }) => flavour))];
+    const all: CapabilityComparison[] = [];
+    for (const flavour of flavours) {
+      const those = exports.filter((one) => one.flavour === flavour);
+      const about = questions.filter(({ world }) => world.export.flavour === flavour);
+      all.push(await crossCheckFlavour(context, flavour, those, about));
+    }
+    return {
+      asked: all.reduce((sum, { asked }) => sum + asked, 0),
+      disagreements: all.flatMap(({ disagreements }) => disagreements),
+    };
+  });
+}
+
+async function crossCheckFlavour(
+  context: CommandContext,
+  flavour: ClusterPolicyExport['flavour'],
+  exports: readonly ClusterPolicyExport[],
+  questions: readonly CapabilityQuery[],
+): Promise<CapabilityComparison> {
+  const { signal } = context;
+  const [{ startThrowawayCluster }, { compareCapabilitiesWithServer }, programs] = await Promise.all([
+    import('../../local-cluster/cluster.ts'),
+    import('../compare-capabilities-with-server.ts'),
+    context.programs(),
+  ]);
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-separation-'));
+  try {
+    const binary = await programs.findServer(flavour);
+    const cluster = await startThrowawayCluster({ folder, binary, flavour, peers: 1, audit: false, signal });
+    try {
+      const [peer] = await context.peersOf(cluster.configFile, 'rehearsal');
+      if (peer === undefined) throw new QuorateError('bug', 'the temporary server has no address to connect to');
+      const session = await initialiseAndUnsealPeer(peer, signal);
+      try {
+        await assertSameServerVersion(peer, exports);
+        return await compareCapabilitiesWithServer(session, questions);
+      } finally {
+        session.close();
+      }
+    } finally {
+      await cluster.remove();
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function assertSameServerVersion(peer: Peer, exports: readonly ClusterPolicyExport[]): Promise<void> {
+  const { version, flavour } = await peer.sealStatus();
+  const other = exports.find((one) => one.version !== version || one.flavour !== flavour);
+  if (other === undefined) return;
+  throw new QuorateError(
+    'server-unsupported',
+    `${other.cluster} runs ${other.flavour} ${other.version}, but this machine has ${flavour} ${version}`,
+    {
+      hint: `Install the same version, and set ${flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT'} to its path.`,
+    },
+  );
+}

@@ -1,0 +1,114 @@
+import { resolve } from 'node:path';
+import type { CommandContext } from '../../cli/command-context.ts';
+import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+import type { BackupPlan, BackupCopy } from '../backup/copies.ts';
+import { assertSeparateCustodians } from '../backup/custodians.ts';
+import type { MpcNode } from '../shares/mpc-node-types.ts';
+import { createExternalShareVerifier } from './external-share-verifier.ts';
+import {
+  resolveMpcNodeHomeFolder,
+  type WalletWithConfig,
+  resolveNodeName,
+  nodeOptions,
+  type MpcNodeOptionValues,
+  openNodeKeys,
+  type OpenedNodeKeys,
+  connectToNodeKvStore,
+  getShareLocation,
+  walletOptions,
+} from './load-wallet.ts';
+
+export const walletArgument = { name: 'WALLET', description: 'name of a wallet in quorate.yaml' } as const;
+export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
+
+/**
+ * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.
+ * @throws QuorateError as `openNodeKeys` and `connectToNodeKvStore`.
+ */
+export async function loadMpcNodeAndLogIn(
+  context: CommandContext,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
+  options: { readonly reading?: boolean } = {},
+): Promise<MpcNode> {
+  return (await loadMpcNodeWithDeferredLogin(context, known, values, options))();
+}
+
+/** As `loadMpcNodeAndLogIn`, but the login waits for the call of the result: its token may not outlast a long input. */
+export async function loadMpcNodeWithDeferredLogin(
+  context: CommandContext,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
+  options: { readonly reading?: boolean } = {},
+): Promise<() => Promise<MpcNode>> {
+  getShareLocation(known, resolveNodeName(context, values.node));
+  const keys = await openNodeKeys(context, known, values, options);
+  context.atEnd(keys.close);
+  return () => connectNode(context, known, values, keys);
+}
+
+async function connectNode(
+  context: CommandContext,
+  known: WalletWithConfig,
+  values: MpcNodeOptionValues,
+  keys: OpenedNodeKeys,
+): Promise<MpcNode> {
+  const node = await connectToNodeKvStore(context, known, keys);
+  const backUp: MpcNode['backUp'] = async (epoch) => {
+    const { ensureBackupCopies } = await import('../backup/copies.ts');
+    const plan = await loadBackupPlan(context, known, node.name, values);
+    const { report, copies } = await ensureBackupCopies(known.wallet, node, epoch, plan);
+    for (const copy of copies.filter(({ written }) => written)) context.output.say(`backup  ${copy.folder}`);
+    if (copies.some(({ written }) => written)) warnIfBackupOnSameDisk(context, copies);
+    return report;
+  };
+  const hasFolders = (known.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
+  return {
+    ...node,
+    ...omitUndefined({
+      verify: createExternalShareVerifier(context, known.wallet),
+      backUp: hasFolders ? backUp : undefined,
+    }),
+  };
+}
+
+/**
+ * The backup that quorate.yaml describes for a node, with absolute paths.
+ * @throws QuorateError `usage` where it describes none; `policy` when two nodes share a custodian.
+ */
+export async function loadBackupPlan(
+  context: CommandContext,
+  known: WalletWithConfig,
+  node: string,
+  values: Pick<MpcNodeOptionValues, 'home'>,
+  moreCopies: WalletBackupConfig['copies'] = [],
+): Promise<BackupPlan> {
+  const config = known.config?.nodes[node]?.backup;
+  if (known.config === undefined || config === undefined) {
+    throw new QuorateError('usage', `quorate.yaml defines no backup for ${node}`, {
+      hint: 'Add "backup:" with a threshold and custodians to the node; see docs/wallet-backup.md.',
+    });
+  }
+  assertSeparateCustodians(known.wallet.name, known.config.nodes);
+  const base = (await context.config())?.folder ?? context.cwd;
+  const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
+  return {
+    config: { ...config, copies: [...new Map(all.map((copy) => [copy.folder, copy])).values()] },
+    home: resolveMpcNodeHomeFolder(context, values.home),
+    openpgp: await context.openpgp(),
+    readKey: (file) => readFileWithLimit(resolve(base, file)),
+  };
+}
+
+export function warnIfBackupOnSameDisk(
+  { output }: CommandContext,
+  copies: readonly Pick<BackupCopy, 'offDisk'>[],
+): void {
+  if (copies.some(({ offDisk }) => offDisk)) return;
+  output.warn(
+    "every copy of the backup is on the same file system as the node's keys. Mount separate storage, and run quorate shares backup --to DIR.",
+  );
+}

@@ -1,0 +1,206 @@
+import * as v from 'valibot';
+import { type HashedBitSetIndex, hashToBitIndex } from './bit-set.ts';
+import { CorrelatedSpikeTracker, type CorrelatedSpikeGroup } from './correlated-spikes.ts';
+import {
+  logScaleToCount,
+  identityStatisticsSchema,
+  updateBaselineForDay,
+  type IdentityUsageBaseline,
+  isOutlierLogScaleCount,
+  MIN_BASELINE_DAYS,
+  countToLogScale,
+  createIdentityBaseline,
+  finiteNumberSchema,
+  getLongTermTypicalLogScaleCount,
+} from './identity-baseline.ts';
+import { SPIKE_THRESHOLD_BOUNDS, type RequestKind } from './request-kinds.ts';
+import { SeenSecretSet } from './seen-secrets.ts';
+import { UpperTailEstimator } from './upper-tail-estimator.ts';
+import { WeeklyUsageProfile } from './weekly-profile.ts';
+import { HALF_SLIDING_WINDOW_MS, SlidingDistinctCounter } from './sliding-window.ts';
+
+export const HOUR_MS = 3_600_000;
+
+/** So many identities are remembered for each kind. */
+const MAX_IDENTITIES = 10_000;
+/** So many days of known identities say how far any may go. */
+const MIN_IDENTITY_DAYS = 100;
+
+/** An identity that does more in ten minutes than is normal for it. */
+export interface RequestSpike {
+  readonly kind: RequestKind;
+  readonly id: string;
+  readonly name: string;
+  /** How many there were when it was noticed, and how many are normal at most. */
+  readonly count: number;
+  readonly limit: number;
+  /** What the identity comes to on most days; undefined for one that is new. */
+  readonly usual: number | undefined;
+  /** Where they are too many to tell of each. */
+  readonly among?: CorrelatedSpikeGroup;
+}
+
+export const allIdentitiesUsageBaselineSchema = v.strictObject({
+  tail: v.array(v.pipe(finiteNumberSchema, v.minValue(0))),
+  week: v.array(v.tuple([finiteNumberSchema, finiteNumberSchema])),
+  habits: v.array(
+    v.strictObject({
+      id: v.string(),
+      name: v.string(),
+      counts: identityStatisticsSchema,
+      known: v.array(finiteNumberSchema),
+    }),
+  ),
+});
+
+/** What is normal for one kind of request. */
+export class AllIdentitiesUsageBaseline {
+  readonly kind: RequestKind;
+  readonly habits = new Map<string, IdentityUsageBaseline>();
+  /** How many days of identities ended since `learn`. */
+  ended = 0;
+  readonly #crowd = new CorrelatedSpikeTracker();
+  #tail = new UpperTailEstimator();
+  #week = new WeeklyUsageProfile();
+  /** How far an identity may go beyond what is usual for it; undefined until enough is known. */
+  #factor: number | undefined;
+  /** What a newcomer is taken for: one of those twentieth that did most when they were new. */
+  #newcomer = 0;
+
+  constructor(kind: RequestKind) {
+    this.kind = kind;
+  }
+
+  see(id: string, name: string, item: string, at: number): RequestSpike | undefined {
+    const hour = Math.floor(at / HOUR_MS);
+    const half = Math.floor(at / HALF_SLIDING_WINDOW_MS);
+    const habit = this.habits.get(id) ?? this.#meet(id, name, hour);
+    this.#turn(habit, half);
+    if (hour > habit.hour) this.#endHour(habit, hour);
+    // The clock went back.
+    else if (hour < habit.hour - 1) habit.hour = hour;
+    const window = (habit.window ??= new SlidingDistinctCounter(half));
+    const place = hashToBitIndex(item);
+    if (habit.known?.has(place) !== true) window.add(place);
+    const { count } = window;
+    if (count <= habit.peak) return undefined;
+    habit.peak = count;
+    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#judge(id, habit, at) : undefined;
+  }
+
+  #judge(id: string, habit: IdentityUsageBaseline, at: number): RequestSpike | undefined {
+    const { kind } = this;
+    const { name, peak: count, days, level } = habit;
+    const limit = this.limit(habit, habit.hour);
+    const day = dayOf(habit.hour);
+    if (count <= limit || (habit.told === day && count < 4 * habit.toldOf)) return undefined;
+    const together = this.#crowd.join(id, at);
+    habit.told = day;
+    habit.toldOf = count;
+    const usual = days === 0 ? undefined : logScaleToCount(level);
+    const among = together.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: together } : {};
+    return { kind, id, name, count, limit, usual, ...among };
+  }
+
+  /** How many in ten minutes of an hour are normal at most. */
+  limit(habit: IdentityUsageBaseline | undefined, hour: number): number {
+    const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
+    const days = habit?.days ?? 0;
+    const own = habit === undefined || days === 0 ? 0 : getLongTermTypicalLogScaleCount(habit);
+    const highest = Math.max(gross, 2 * logScaleToCount(own));
+    if (this.#factor === undefined) return highest;
+    const share = Math.min(1, days / MIN_BASELINE_DAYS);
+    const level = share * own + (1 - share) * Math.max(own, this.#newcomer);
+    return Math.min(highest, Math.max(floor, logScaleToCount(level + this.#week.at(hour) + Math.log(this.#factor))));
+  }
+
+  /**
+   * Draws what is normal from the days that ended.
+   * @param share of the days of identities that may be beyond it
+   * @param remembered how many of these days count, the last ones most
+   */
+  learn(share: number, remembered: number, at: number): void {
+    this.#week.settle();
+    this.#tail.fade(1 - Math.min(1, this.ended / remembered));
+    this.ended = 0;
+    this.#factor = this.#tail.weight < MIN_IDENTITY_DAYS ? undefined : this.#tail.limit(share);
+    const firsts: number[] = [];
+    for (const habit of this.habits.values()) {
+      if (habit.days >= MIN_BASELINE_DAYS) firsts.push(habit.first);
+      // Most come for minutes a day or a week.
+      if (habit.hour < Math.floor(at / HOUR_MS) - 1) this.#turn(habit, Infinity);
+    }
+    this.#newcomer = firsts.sort((one, other) => one - other)[Math.floor(firsts.length * 0.95)] ?? 0;
+  }
+
+  /** Lets what is no longer counted become known, but what people were told of as far beyond what is usual. */
+  #turn(habit: IdentityUsageBaseline, half: number): void {
+    const isLearnt = this.kind === 'secrets' && !(habit.told === dayOf(habit.hour) && this.#isFar(habit));
+    const learn = (place: HashedBitSetIndex): void => {
+      (habit.known ??= new SeenSecretSet()).add(place);
+    };
+    habit.window?.turn(half, isLearnt ? learn : undefined);
+    if (half === Infinity) delete habit.window;
+  }
+
+  #isFar(habit: IdentityUsageBaseline): boolean {
+    return isOutlierLogScaleCount(habit, Math.max(habit.high, countToLogScale(habit.peak)), this.#factor ?? 0);
+  }
+
+  #meet(id: string, name: string, hour: number): IdentityUsageBaseline {
+    if (this.habits.size >= MAX_IDENTITIES) this.#forget();
+    const habit = createIdentityBaseline(name, hour);
+    this.habits.set(id, habit);
+    return habit;
+  }
+
+  /** Who came on many days is remembered for as many longer, up to two months: no crowd of new names displaces them. */
+  #forget(): void {
+    const worth = ({ hour, days }: IdentityUsageBaseline): number => dayOf(hour) + Math.min(60, days);
+    const all = [...this.habits].sort(([, one], [, other]) => worth(one) - worth(other));
+    for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
+  }
+
+  /** Ends the hour that an identity was last seen in, and with the last hour its day. */
+  #endHour(habit: IdentityUsageBaseline, hour: number): void {
+    if (!this.#crowd.wasThere(habit.hour)) {
+      const level = countToLogScale(habit.peak);
+      if (habit.days >= MIN_BASELINE_DAYS) this.#week.add(habit.hour, level - habit.level);
+      habit.high = Math.max(habit.high, level - this.#week.at(habit.hour));
+    }
+    const day = dayOf(habit.hour);
+    const isNextDay = dayOf(hour) > day;
+    if (isNextDay && habit.high > 0) {
+      const beyond = updateBaselineForDay(habit, day, this.#factor);
+      if (beyond !== undefined) this.#tail.add(beyond);
+    }
+    if (isNextDay) {
+      this.ended += 1;
+      habit.high = 0;
+      habit.gap += (Math.min(60, dayOf(hour) - day) - habit.gap) / Math.min(10, habit.days + 1);
+    }
+    habit.hour = hour;
+    habit.peak = 0;
+  }
+
+  /** As `allIdentitiesUsageBaselineSchema` has it. */
+  save(): unknown {
+    const habits = [...this.habits].map(([id, { name, window: _, known, ...counts }]) => ({
+      id,
+      name,
+      counts: Object.fromEntries(Object.entries(counts).map(([key, value]) => [key, Math.round(value * 1000) / 1000])),
+      known: known?.save() ?? [],
+    }));
+    return { tail: this.#tail.save(), week: this.#week.save(), habits };
+  }
+
+  restore({ tail, week, habits }: v.InferOutput<typeof allIdentitiesUsageBaselineSchema>): void {
+    this.#tail = UpperTailEstimator.restore(tail);
+    this.#week = WeeklyUsageProfile.restore(week);
+    for (const { id, name, counts, known } of habits) {
+      this.habits.set(id, { name, ...counts, ...(known.length === 0 ? {} : { known: new SeenSecretSet(known) }) });
+    }
+  }
+}
+
+const dayOf = (hour: number): number => Math.floor(hour / 24);

@@ -1,0 +1,32 @@
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { installNewRoster } from '../../../../src/ceremony/commands/ceremony/update-custodian-roster-file.ts';
+import type { LoadedCeremonyScript } from '../../../../src/ceremony/engine/load-ceremony-script.ts';
+import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
+import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
+import { temporaryFolder } from '../../../support/cluster.ts';
+import { rosterOf } from '../../../support/quorum-ceremony.ts';
+import { QuorumServers } from '../../../support/quorum-server.ts';
+import { capture } from './context.ts';
+
+const roster = rosterOf(new QuorumServers());
+
+/** The generation that quorate.yaml names after a ceremony that has written the first, where it named the second. */
+async function namedAfter(kind: string): Promise<string> {
+  const cwd = await temporaryFolder();
+  const folder = join(cwd, 'records', 'one');
+  await mkdir(folder, { recursive: true });
+  const place = join(cwd, 'roster.yaml');
+  await writeFile(place, renderRoster({ ...roster, generation: 2 }));
+  await writeFile(join(folder, 'roster.yaml'), renderRoster(roster));
+  const cluster = { config: { roster: place } } as unknown as ConnectedCluster;
+  const loaded = { kind: { name: kind }, script: {} } as unknown as LoadedCeremonyScript;
+  await installNewRoster(capture(cwd).context, cluster, loaded, folder);
+  return /^generation: .*$/m.exec(await readFile(place, 'utf8'))?.[0] ?? '';
+}
+
+it('lets no older roster take the place of a newer one, unless a recovery made the older shares valid again', async () => {
+  expect(await namedAfter('drill')).toBe('generation: 2');
+  expect(await namedAfter('recover')).toBe('generation: 1');
+});
