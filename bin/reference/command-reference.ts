@@ -48,7 +48,10 @@ type Row = readonly [syntax: string, description: string];
 
 function toOptionRow([name, spec]: readonly [string, OptionSpec]): Row {
   const syntax = [formatOptionNames(name, spec), spec.value ?? ''].join(' ').trim();
-  return [syntax, `${describeOption(spec)}${spec.repeat === true ? '; repeatable' : ''}`];
+  return [
+    syntax,
+    `${describeOption(spec)}${spec.repeat === true && !spec.description.includes('repeat') ? '; repeatable' : ''}`,
+  ];
 }
 
 function renderTable(rows: readonly Row[]): string {

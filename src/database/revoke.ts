@@ -5,7 +5,11 @@ import type { ActiveLease } from '../credentials/active-lease.ts';
 import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
 import type { DatabaseConnector, DatabaseAddress } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type { DatabaseRevocationCheck, OwnedDatabaseObjects, DatabaseUserLockoutSession } from './verify-user-revoked.ts';
+import type {
+  DatabaseRevocationCheck,
+  OwnedDatabaseObjects,
+  DatabaseUserLockoutSession,
+} from './verify-user-revoked.ts';
 
 /** A database that quorate can log in to. */
 export interface DatabaseLoginTarget {
@@ -86,7 +90,10 @@ async function disableUser(
 ): Promise<DisabledUser> {
   const at = await place();
   if (at === undefined) return { closed: false, owns: [] };
-  const [{ openUserLockoutSession }, databases] = await Promise.all([import('./verify-user-revoked.ts'), at.databases()]);
+  const [{ openUserLockoutSession }, databases] = await Promise.all([
+    import('./verify-user-revoked.ts'),
+    at.databases(),
+  ]);
   try {
     const session = await retry(() => openUserLockoutSession(databases, at.target, credential), {
       // While the database restarts, the server cannot revoke anything there either.

@@ -2,7 +2,12 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { randomBytes } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { DatabaseConnector, DatabaseSession, DatabaseAddress, DatabaseEngine } from './drivers/driver-interface.ts';
+import type {
+  DatabaseConnector,
+  DatabaseSession,
+  DatabaseAddress,
+  DatabaseEngine,
+} from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
 
 /** What the database itself says after the revocation. */

@@ -1,4 +1,10 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../core/diagnostic-finding.ts';
 import { formatDuration } from '../core/duration.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';

@@ -201,7 +201,7 @@ describe('the check of a configuration', () => {
           'token1_pin',
         ),
       'openbao',
-      ['warning: key_label is not used: each HSM token has its own key label (bao.hcl:6)'],
+      ['warning: the shared key_label is not used: each HSM token has its own key label (bao.hcl:6)'],
     ],
     ['two seals', `${PLUGIN + SEAL}seal "static" {}`, 'openbao', ['fault: 2 seals are active (bao.hcl:6, bao.hcl:12)']],
     [

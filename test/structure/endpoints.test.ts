@@ -29,7 +29,7 @@ const EXEMPT_CONSTANTS: Readonly<Record<string, string>> = {
 
 /** Files that describe requests and send none. */
 const EXEMPT_FILES =
-  /\/(?:separation\/access-analysis\/.*|allowlist\.ts|(?:auth-role-)?resources\.ts|setup\/auth-roles\.ts)$/;
+  /\/(?:separation\/access-analysis\/.*|allowlist\.ts|(?:resources|build-auth-roles-and-policies)\.ts|setup\/auth-roles\.ts)$/;
 
 interface Literal {
   readonly start: number;
@@ -76,12 +76,12 @@ describe('the table of endpoints', () => {
 
   it('has no unused entry', () => {
     const callers = sources.map(readTracked).filter((source) => source.includes('api/commands.ts'));
-    // A name counts in a line that resolves or selects a command, because some names are also common words.
-    const lines = callers
-      .flatMap((source) => source.split('\n'))
-      .filter((line) => /apiCall\(|Path\(|command\b/.test(line));
+    // A name counts in a statement that resolves or selects a command, because some names are also common words.
+    const statements = callers
+      .flatMap((source) => source.split(';\n'))
+      .filter((statement) => /apiCall\(|Path\(|command\b/.test(statement));
     const names = Object.keys({ ...NODE_VAULT_ENDPOINTS, ...ADDED_ENDPOINTS });
-    expect(names.filter((name) => !lines.some((line) => line.includes(`'${name}'`)))).toEqual([]);
+    expect(names.filter((name) => !statements.some((statement) => statement.includes(`'${name}'`)))).toEqual([]);
   });
 });
 

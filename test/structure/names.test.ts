@@ -11,7 +11,7 @@ const FORBIDDEN: Readonly<Record<string, RegExp>> = {
   // An absolute path starts after a blank, a quote or a bracket; `sys/rotate/root/init` is a server's.
   'a path of one machine': new RegExp(`(?:^|[\\s'"\`=:(])/(?:${['work', 'farm', 'home/[a-z]+'].join('|')})/`, 'm'),
   'the home of one machine': new RegExp(`(?:^|[\\s'"\`=:(])/${HOME}/(?!(?:init|update|verify|backup)\\b)`, 'm'),
-  'a folder beside the checkout': new RegExp(`\\.\\./(?:${['shared', '\\.library'].join('|')})`),
+  'a folder beside the checkout': new RegExp(`\\.\\./(?:${['shared', '\\.library'].join('|')})(?![\\w-])`),
   "a registry's host": new RegExp(
     ['registry\\.npm' + 'js', 'py' + 'pi\\.org', 'python' + 'hosted', 'crates' + '\\.io', 'deb\\.' + 'debian'].join(
       '|',

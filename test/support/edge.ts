@@ -3,7 +3,11 @@ import { join } from 'node:path';
 import { loadConfig } from '../../src/config/config.ts';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import { resolveEdgeProxyTopology, type EdgeProxyTopology, type PeerHaproxyFrontend } from '../../src/edge/proxy-topology.ts';
+import {
+  resolveEdgeProxyTopology,
+  type EdgeProxyTopology,
+  type PeerHaproxyFrontend,
+} from '../../src/edge/proxy-topology.ts';
 import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';

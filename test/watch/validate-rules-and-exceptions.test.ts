@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { CustomAlertRule, AlertSuppressionRule } from '../../src/config/audit-watch.ts';
-import { findAlertExceptionsThatNeverMatch, findAlertRulesThatNeverMatch } from '../../src/watch/validate-rules-and-exceptions.ts';
+import {
+  findAlertExceptionsThatNeverMatch,
+  findAlertRulesThatNeverMatch,
+} from '../../src/watch/validate-rules-and-exceptions.ts';
 
 const rule = (more: Partial<CustomAlertRule>): CustomAlertRule => ({
   name: 'payroll',

@@ -4,7 +4,11 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { renderChange } from '../../cli/confirm-setup-changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/apply-vault-setup-file.ts';
+import {
+  findStaleResourcesIfPermitted,
+  applyVaultSetupFile,
+  type ServerSetupPlan,
+} from '../../cli/apply-vault-setup-file.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { diffResources } from '../../vault/setup/diff.ts';

@@ -2,7 +2,11 @@ import * as v from 'valibot';
 import { canonicalJson } from '../record/line-format.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { personNameSchema } from '../engine/ceremony-script-schema.ts';
-import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './single-line-message-encoding.ts';
+import {
+  decodePasteableMessage,
+  parseJsonOrUndefined,
+  encodePasteableMessage,
+} from './single-line-message-encoding.ts';
 import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 
 /** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */

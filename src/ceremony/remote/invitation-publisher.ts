@@ -5,7 +5,11 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
-import { buildCeremonyEndAcknowledgement, isCeremonyEndAcknowledgement, CeremonyKvMailbox } from './messages-via-vault-kv.ts';
+import {
+  buildCeremonyEndAcknowledgement,
+  isCeremonyEndAcknowledgement,
+  CeremonyKvMailbox,
+} from './messages-via-vault-kv.ts';
 import type { CeremonySessionSigningKey } from './session-signing-key.ts';
 import { writeExchangeFolderFile } from './shared-message-folder.ts';
 import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './ceremony-status-message.ts';

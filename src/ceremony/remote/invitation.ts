@@ -3,7 +3,11 @@ import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line-format.ts';
 import { digestToPgpWords } from '../record/pgp-word-list.ts';
 import { rosterSchema } from '../roster/schema.ts';
-import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './single-line-message-encoding.ts';
+import {
+  decodePasteableMessage,
+  parseJsonOrUndefined,
+  encodePasteableMessage,
+} from './single-line-message-encoding.ts';
 import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 import { custodianTaskSchema } from './custodian-task.ts';

@@ -16,7 +16,11 @@ import { diffResources } from '../../vault/setup/diff.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../cli/apply-vault-setup-file.ts';
+import {
+  findStaleResourcesIfPermitted,
+  applyVaultSetupFile,
+  type ServerSetupPlan,
+} from '../../cli/apply-vault-setup-file.ts';
 import { recordPlannedVaultChanges } from '../../cli/record-planned-vault-changes.ts';
 import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 

@@ -1,4 +1,10 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { revocationSqlPreservesMysqlDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';

@@ -1,6 +1,12 @@
 import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { escapeRegExp } from '../../core/escape-regexp.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../../core/diagnostic-finding.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { listMysqlDefiners } from '../mysql-accounts.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';

@@ -1,5 +1,11 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';

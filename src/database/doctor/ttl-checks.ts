@@ -1,5 +1,11 @@
 import { formatDuration } from '../../core/duration.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';

@@ -1,4 +1,10 @@
-import { errorFinding, type Finding, okFinding, warningFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createCheckIdForObject,
+} from '../../core/diagnostic-finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { formatHostPort } from '../proxy-topology.ts';
 import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';

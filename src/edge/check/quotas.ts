@@ -1,5 +1,11 @@
 import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, type DiagnosticCheckId } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  type DiagnosticCheckId,
+} from '../../core/diagnostic-finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import { sanitiseServerText } from '../../vault/responses/sanitise.ts';

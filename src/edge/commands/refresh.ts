@@ -9,7 +9,13 @@ import { parseDuration } from '../../core/duration.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readTextFile, replaceFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { errorFinding, type Finding, hasErrorFinding, okFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  hasErrorFinding,
+  okFinding,
+  toFindingJson,
+} from '../../core/diagnostic-finding.ts';
 import type { EdgeProxyConfig } from '../../config/haproxy-edge-proxy.ts';
 import { parseBlocklist } from '../blocklist-parser.ts';
 import {

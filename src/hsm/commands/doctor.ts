@@ -12,7 +12,13 @@ import {
 } from '../check-config.ts';
 import { checkPluginFile, checkRunningPlugins, SEAL_MIGRATION_FINDING_CODE, testKmsPlugin } from '../check-plugin.ts';
 import { checkHsmTokenForSeal, type HsmTokenCheckOptions } from '../check-hsm-token.ts';
-import { type Finding, hasErrorFinding, okFinding, warningFinding, toFindingJson } from '../../core/diagnostic-finding.ts';
+import {
+  type Finding,
+  hasErrorFinding,
+  okFinding,
+  warningFinding,
+  toFindingJson,
+} from '../../core/diagnostic-finding.ts';
 import { buildPluginEnvironment, type ServerConfig, readBuiltInSealFeatures } from '../server-config.ts';
 import { type ServerVariant, SERVER_VARIANTS } from '../seal-stanza.ts';
 import { readSealDataFromStorage, type StoredSealData } from '../read-stored-seal-data.ts';

@@ -11,7 +11,11 @@ import {
 } from './tokens-issued-by-roles.ts';
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
 import { RemovableDenyRuleSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
-import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from './privilege-escalation-steps.ts';
+import {
+  joinEscalationSteps,
+  type TokenWithEscalationSteps,
+  type PrivilegeEscalationStep,
+} from './privilege-escalation-steps.ts';
 import {
   type SimulatedVaultToken,
   getPolicyName,

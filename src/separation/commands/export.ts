@@ -101,7 +101,11 @@ async function write(
   key: string | undefined,
 ): Promise<Files> {
   const [{ serialiseClusterPolicyExport, POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE }, { writeNewFile }, { createHash }] =
-    await Promise.all([import('../cluster-policy-export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
+    await Promise.all([
+      import('../cluster-policy-export-schema.ts'),
+      import('../../core/files/files.ts'),
+      import('node:crypto'),
+    ]);
   const bytes = new TextEncoder().encode(serialiseClusterPolicyExport(made));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {

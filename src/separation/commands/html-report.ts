@@ -16,7 +16,11 @@ import {
 } from '../access-analysis/findings.ts';
 import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
 import type { ClusterPolicyExport } from '../cluster-policy-export-schema.ts';
-import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './describe-custodian-groups.ts';
+import {
+  describeCustodianQuorum,
+  describeColludingSetMember,
+  describeColludingSetSize,
+} from './describe-custodian-groups.ts';
 
 /** An export as it was found, and who signed it. */
 export interface LoadedClusterPolicyExport {

@@ -8,7 +8,11 @@ import {
 } from '../access-analysis/findings.ts';
 import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
-import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './describe-custodian-groups.ts';
+import {
+  describeCustodianQuorum,
+  describeColludingSetMember,
+  describeColludingSetSize,
+} from './describe-custodian-groups.ts';
 
 const LINE_WIDTH_COLUMNS = 80;
 /** Rows that are shown of those that break nothing, and findings of one kind. */

@@ -1,4 +1,9 @@
-import { getVerifiedStatementEpoch, type PublishedEpochStatement, computeWalletState, type Wallet } from './share-version-state.ts';
+import {
+  getVerifiedStatementEpoch,
+  type PublishedEpochStatement,
+  computeWalletState,
+  type Wallet,
+} from './share-version-state.ts';
 import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
 

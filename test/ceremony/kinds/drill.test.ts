@@ -41,7 +41,7 @@ it('a drill needs only a threshold of shares in the roster', async () => {
   expect(await codeOf((await prepare(enrolled(1))).start())).toBe('preflight-failed');
   const { folder } = await (await prepare(enrolled(2))).start();
   expect(await faultsOf(folder)).toEqual([]);
-  expect(await notesOf(folder)).toContainEqual(expect.stringContaining('1 share is not in the roster'));
+  expect(await notesOf(folder)).toContainEqual(expect.stringContaining('1 share is not in the custodian roster'));
 });
 
 it('a drill cancels what it started when nobody gives another share, and can be resumed', async () => {

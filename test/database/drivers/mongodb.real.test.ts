@@ -1,6 +1,10 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import type { DatabaseSession, DatabaseAddress, DatabaseTimeouts } from '../../../src/database/drivers/driver-interface.ts';
+import type {
+  DatabaseSession,
+  DatabaseAddress,
+  DatabaseTimeouts,
+} from '../../../src/database/drivers/driver-interface.ts';
 import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';

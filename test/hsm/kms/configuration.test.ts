@@ -85,8 +85,8 @@ describe('the stanza of one token', () => {
       /lib is not/,
       /slot is not/,
       /key_id is not/,
-      /threshold is not/,
-      /timeout is not/,
+      /threshold must be a whole number/,
+      /timeout must be a whole number/,
     ]) {
       expect(text).toMatch(part);
     }

@@ -5,7 +5,11 @@ import { QuorateError } from '../../../src/core/errors.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
-import { type ShareEpochState, computeWalletState, type Wallet } from '../../../src/wallet/shares/share-version-state.ts';
+import {
+  type ShareEpochState,
+  computeWalletState,
+  type Wallet,
+} from '../../../src/wallet/shares/share-version-state.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { confirmEpoch, publishBackupReport } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';

@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { type BackupReport, createEmptyShareEpochState, type Wallet } from '../../../src/wallet/shares/share-version-state.ts';
+import {
+  type BackupReport,
+  createEmptyShareEpochState,
+  type Wallet,
+} from '../../../src/wallet/shares/share-version-state.ts';
 import { assessLossTolerance, getNoRedundancyWarning } from '../../../src/wallet/shares/share-loss-tolerance.ts';
 
 interface Described {

@@ -4,7 +4,12 @@ import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE } from '../../remote/custodian-token-role.ts';
-import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from './verify-break-glass-access.ts';
+import {
+  countRootTokens,
+  verifyBreakGlassAccess,
+  revokeTokenAndVerify,
+  isBreakGlassVerified,
+} from './verify-break-glass-access.ts';
 import type { CeremonyAuthConfig } from './auth-method-schema.ts';
 import {
   type CachedCeremonyPassword,

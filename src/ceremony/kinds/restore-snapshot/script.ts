@@ -1,5 +1,9 @@
 import * as v from 'valibot';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../engine/ceremony-script-schema.ts';
+import {
+  COMMON_CEREMONY_SCRIPT_FIELDS,
+  peerNameSchema,
+  restartCommandSchema,
+} from '../../engine/ceremony-script-schema.ts';
 import { SNAPSHOT_SCRIPT_FIELDS } from '../../snapshot/choose-snapshot.ts';
 
 export const restoreSnapshotScriptSchema = v.strictObject({

@@ -5,7 +5,11 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { AuditEntryWithTimestamp } from '../../../vault/audit/parser.ts';
 import { type AuditLogInput, readAuditLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import { type AuditedRequest, DeduplicatedAuditLogRequests, classifyKeyOperationPath } from './requests-in-audit-log.ts';
+import {
+  type AuditedRequest,
+  DeduplicatedAuditLogRequests,
+  classifyKeyOperationPath,
+} from './requests-in-audit-log.ts';
 import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './requests-in-ceremony-record.ts';
 import {
   type AuditCorrelation,

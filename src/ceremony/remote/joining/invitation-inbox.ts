@@ -1,7 +1,11 @@
 import { isQuorateError } from '../../../core/errors.ts';
 import { type CeremonyInvitation, parseCeremonyInvitation, hashFieldsSharedAcrossInvitations } from '../invitation.ts';
 import type { CeremonySessionSignature } from '../session-signing-key.ts';
-import { isCeremonyEndMessage, parseCeremonyStatusMessage, type CeremonyStatusMessage } from '../ceremony-status-message.ts';
+import {
+  isCeremonyEndMessage,
+  parseCeremonyStatusMessage,
+  type CeremonyStatusMessage,
+} from '../ceremony-status-message.ts';
 
 export type SignedCeremonyInvitation = CeremonyInvitation & { readonly session: CeremonySessionSignature };
 

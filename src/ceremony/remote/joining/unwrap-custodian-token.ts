@@ -5,7 +5,11 @@ import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
-import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from '../single-line-message-encoding.ts';
+import {
+  decodePasteableMessage,
+  parseJsonOrUndefined,
+  encodePasteableMessage,
+} from '../single-line-message-encoding.ts';
 import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../custodian-tokens.ts';
 
 /** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */

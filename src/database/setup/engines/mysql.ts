@@ -1,5 +1,9 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/driver-interface.ts';
+import {
+  type DatabaseSession,
+  DEFAULT_DATABASE_PORTS,
+  createIdentifierQuoter,
+} from '../../drivers/driver-interface.ts';
 import { MYSQL_DEFINER_OBJECT_TABLES, CURRENT_GRANTEE_SQL, readMysqlGrants } from '../../mysql-accounts.ts';
 import {
   formatHostAndPort,

@@ -1,5 +1,9 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/driver-interface.ts';
+import {
+  type DatabaseSession,
+  DEFAULT_DATABASE_PORTS,
+  createIdentifierQuoter,
+} from '../../drivers/driver-interface.ts';
 import { percentEncode } from '../../output/credential-fields.ts';
 import {
   formatHostAndPort,

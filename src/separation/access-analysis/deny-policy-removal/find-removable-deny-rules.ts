@@ -9,7 +9,11 @@ import {
   parsePolicyRulePath,
   formatPlaceholderPath,
 } from '../path-patterns.ts';
-import { joinEscalationSteps, type TokenWithEscalationSteps, type PrivilegeEscalationStep } from '../privilege-escalation-steps.ts';
+import {
+  joinEscalationSteps,
+  type TokenWithEscalationSteps,
+  type PrivilegeEscalationStep,
+} from '../privilege-escalation-steps.ts';
 import type { SimulatedVaultToken, ClusterAccessModel } from '../cluster-model.ts';
 import { listTokensAfterPolicyRemoval } from './tokens-after-policy-removal.ts';
 import type { RemovablePolicyAttachment, PolicyRemovalRequest } from './policy-removal-requests.ts';

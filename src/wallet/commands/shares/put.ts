@@ -19,7 +19,11 @@ import {
 import { type ShareToStage, stageShare } from '../../shares/stage-new-share.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
 import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
+import {
+  nodeCommandOptions,
+  loadMpcNodeWithDeferredLogin,
+  walletArgument,
+} from '../../cli/load-mpc-node-config-and-keys.ts';
 import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
 const options = {

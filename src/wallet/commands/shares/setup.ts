@@ -1,7 +1,11 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { findStaleResourcesIfPermitted, applyVaultSetupFile, type ServerSetupPlan } from '../../../cli/apply-vault-setup-file.ts';
+import {
+  findStaleResourcesIfPermitted,
+  applyVaultSetupFile,
+  type ServerSetupPlan,
+} from '../../../cli/apply-vault-setup-file.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';

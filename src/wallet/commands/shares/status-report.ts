@@ -3,7 +3,11 @@ import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } fro
 import { computeWalletState } from '../../shares/share-version-state.ts';
 import { type CollectedEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
-import { assessLossTolerance, getNoRedundancyWarning, type WalletLossTolerance } from '../../shares/share-loss-tolerance.ts';
+import {
+  assessLossTolerance,
+  getNoRedundancyWarning,
+  type WalletLossTolerance,
+} from '../../shares/share-loss-tolerance.ts';
 import {
   type ConfiguredWallet,
   type WalletWithConfig,
