@@ -40,7 +40,7 @@ describe('the ceremony lock', () => {
 
   beforeAll(async () => {
     live = shared();
-    expect(await checkCeremonyLock(open(undefined, live.rootToken))).toMatchObject({ code: 'lock', ok: false });
+    expect(await checkCeremonyLock(open(undefined, live.rootToken))).toMatchObject({ code: 'lock', severity: 'error' });
     const missing = acquireCeremonyLock(open(undefined, live.rootToken), claim());
     expect(await codeOf(missing)).toBe('server-unsupported');
     token = await ceremonyToken(live);
@@ -49,14 +49,14 @@ describe('the ceremony lock', () => {
 
   it('is taken, carries the nonce, and is released', async () => {
     const own = claim();
-    expect(await checkCeremonyLock(session)).toMatchObject({ ok: true });
+    expect(await checkCeremonyLock(session)).toMatchObject({ severity: 'ok' });
     await acquireCeremonyLock(session, own);
     await writeOperationNonceToLock(session, own, '6f1c1e0a-0000-4000-8000-000000000001');
     expect(await readCeremonyLock(session)).toMatchObject({
       kind: 'held',
       holder: { ...own, nonce: '6f1c1e0a-0000-4000-8000-000000000001' },
     });
-    expect(await checkCeremonyLock(session)).toMatchObject({ code: 'lock', ok: false });
+    expect(await checkCeremonyLock(session)).toMatchObject({ code: 'lock', severity: 'error' });
     expect(await releaseCeremonyLock(session, own)).toBe(true);
     expect(await releaseCeremonyLock(session, own)).toBe(false);
     expect(await readCeremonyLock(session)).toMatchObject({ kind: 'free' });
