@@ -50,7 +50,7 @@ function toOptionRow([name, spec]: readonly [string, OptionSpec]): Row {
   const syntax = [formatOptionNames(name, spec), spec.value ?? ''].join(' ').trim();
   return [
     syntax,
-    `${describeOption(spec)}${spec.repeat === true && !spec.description.includes('repeat') ? '; repeatable' : ''}`,
+    `${describeOption(spec)}${spec.repeat === true && !/repeat|for each/.test(spec.description) ? '; repeatable' : ''}`,
   ];
 }
 

@@ -289,7 +289,7 @@ async function readConfig(cwd: string, named: string | undefined, output: Comman
   // Without a file there is nothing to check, and the checker need not be loaded.
   if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
     if (existsSync(join(cwd, 'quorate.yml'))) {
-      output.warn('quorate.yml is ignored: rename it to quorate.yaml, or pass --config quorate.yml');
+      output.warn('quorate.yml is ignored: rename it to quorate.yaml, or use --config');
     }
     return undefined;
   }

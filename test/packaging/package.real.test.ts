@@ -176,9 +176,9 @@ describe('the installed package', () => {
       }
     };
     const files = packed.map((path) => path.replace('package/', ''));
-    // require() also accepts a folder, and a file without its extension. dist/node is newer than the exports map.
+    // require() also accepts a folder, and a file without its extension. dist/node and the schemas are newer than the exports map.
     const shortened = files
-      .filter((path) => !path.startsWith('dist/node/'))
+      .filter((path) => !/^(?:dist\/node|docs\/schemas)\//.test(path))
       .flatMap((path) => [dirname(path), path.replace(/\.(js|json|node)$/, '')]);
     const paths = [...new Set([...files, ...shortened])].filter((path) => tryResolve(join(installed, path)));
     expect(paths).toEqual(expect.arrayContaining(['package', 'package.json', 'dist/quorate.cjs', 'bin/quorate']));

@@ -145,7 +145,7 @@ export async function attend(terminal: TestTerminal, laptop: Laptop, desk: TestT
       prompts.push(question);
       if (question.includes('same words')) await confirmWords(terminal, desk);
       else if (question.startsWith('? Passphrase of')) terminal.enter(laptop.passphrase);
-      else if (/^\? Give (it|both)\?/.test(question)) terminal.enter('y');
+      else if (/^\? Send (it|both)\?/.test(question)) terminal.enter('y');
       else throw new Error(`unexpected question:\n${screen}`);
     }
     await terminal.change(100);

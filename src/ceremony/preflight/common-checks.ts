@@ -153,7 +153,9 @@ export async function runAuthenticatedChecks(
   }
 }
 
-/** The peers agree, each time they are asked anew, on one leader: behind a load balancer they would not. */
+const NO_ACTIVE_NODE = 'none';
+
+/** Checks that the peers repeatedly report the same active node, which they do not behind a load balancer. */
 export async function checkSingleLeader(run: PreflightContext): Promise<PreflightFinding[]> {
   await waitForActivePeer(run, hasUnsealedStandby);
   const seen = new Set<string>();
@@ -164,12 +166,16 @@ export async function checkSingleLeader(run: PreflightContext): Promise<Prefligh
     const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
     const told = new Set(surveys.flatMap(({ leader }) => leader?.leaderAddress ?? []));
     seen.add(
-      `${active.join(' and ') || 'none'}${told.size > 1 ? `, but the peers report the leaders ${[...told].sort().join(' and ')}` : ''}`,
+      `${active.join(' and ') || NO_ACTIVE_NODE}${told.size > 1 ? `, but the peers report the leaders ${[...told].sort().join(' and ')}` : ''}`,
     );
   }
   const [first = ''] = seen;
   const one = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
   if (one) return [passedCheck('leader', `${first} is the active node`)];
+  if (seen.size === 1 && first === NO_ACTIVE_NODE) {
+    const fix = 'Run quorate status. If the peers are sealed, run quorate unseal.';
+    return [failedCheck('leader', 'no peer is the active node', fix)];
+  }
   return [
     failedCheck(
       'leader',

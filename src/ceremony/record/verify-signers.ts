@@ -59,7 +59,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
     findings.push(createRecordFinding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
-    add('unchecked', 'SIGNATURES UNCHECKED: pass a file of trusted SSH keys with --allowed-signers');
+    add('unchecked', 'not verified: pass a file of trusted SSH keys with --allowed-signers');
   }
   for (const name of names) {
     if (name.endsWith(`${DISSENT}.json`)) {

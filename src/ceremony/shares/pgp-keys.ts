@@ -43,7 +43,7 @@ export async function loadPgpKeys(
         );
     } catch (error) {
       rethrowUnlessQuorateError(error);
-      fail(holder, error.message, error.hint ?? `Ask ${holder} for a new export of the public key.`);
+      fail(holder, error.message, error.hint ?? 'Ask the owner of the public key to export it again.');
     }
   }
   if (named.length > 0 && keys.size === named.length) {

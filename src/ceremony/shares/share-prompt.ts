@@ -103,7 +103,7 @@ async function confirmException(
   refusal: QuorateError,
 ): Promise<void> {
   run.people.say(refusal.message);
-  const question = 'If this share is wrong, all custodians must enter their shares again.';
+  const question = 'If it is wrong, all shares must be entered again.';
   if (!(await run.people.acceptException(question, 'unlisted'))) throw refusal;
   await run.record({
     event: 'exception',

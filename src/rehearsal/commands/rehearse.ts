@@ -51,7 +51,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate rehearse',
-      text: 'initialise, restart, unseal, sign and verify with simulated custodians, in about half a minute',
+      text: 'initialise, restart, unseal, sign and verify with simulated custodians',
     },
     {
       command: 'quorate rehearse rotate-root-key.yaml --server vault',

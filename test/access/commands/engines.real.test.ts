@@ -197,7 +197,7 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     await asRoot('POST', 'transit/keys/open', { exportable: true });
     const wrong = [
       [{ name: 'open' }, 'transit/keys/open is exportable'],
-      [{ name: 'receipts' }, 'transit/keys/receipts is of type ed25519'],
+      [{ name: 'receipts' }, 'transit/keys/receipts has type ed25519'],
     ] as const;
     for (const [key, why] of wrong) {
       await write('wrong.yaml', { 'name': 'keys', 'encryption-keys': [key] });

@@ -179,6 +179,6 @@ it('leads from recovery keys to a drill that passes, where a cluster unseals its
   const env = { VAULT_ADDR: address, VAULT_CACERT: cluster.caFile, VAULT_TOKEN: rootToken, HOME: folder };
   const run: Run = (args, more = {}) => quorateHere(args.split(' '), { cwd: folder, env: { ...env, ...more } });
   const adopted = await run('adopt --yes --cluster prod');
-  expect(adopted.stdout).toMatch(/asks for the recovery\s+share/);
+  expect(adopted.stdout).toMatch(/enters their\s+recovery\s+share/);
   await followToDrill(run, folder, shares);
 });

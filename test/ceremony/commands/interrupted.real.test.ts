@@ -155,7 +155,7 @@ describe('a ceremony that ends by itself', () => {
     }
     const given = shares.flatMap((_, index) => ['--share-file', `${index}.share`]);
     const next = await quorate(['drill', ...given], { cwd: folder });
-    expect([next.status, next.stderr]).toEqual([0, expect.stringContaining('was killed on this machine')]);
+    expect([next.status, next.stderr]).toEqual([0, expect.stringMatching(/was killed on this\s+machine/)]);
     expect(await left()).toEqual(['', false]);
     const { lines } = await lastRecord(folder);
     expect(lines.filter(({ event }) => event === 'exception')).toMatchObject([

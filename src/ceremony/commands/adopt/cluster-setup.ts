@@ -130,7 +130,8 @@ async function askAuditFile(
     );
     return undefined;
   }
-  context.output.say('The cluster has no audit device. A server that cannot write the log file cannot become active.');
+  context.output.say('The cluster has no audit device.');
+  context.output.say('A server that cannot write the log file cannot become active.');
   const file = await context.prompts.text('Path of the audit log on the servers (- for none)', {
     initial: DEFAULT_AUDIT_LOG_PATHS.vault,
     check: (text) =>

@@ -43,7 +43,7 @@ export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealSt
       : applied
         ? paint.good(`Applied and verified ${formatCount(differing, 'change', 'changes')}.`)
         : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
-  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares unseal it' : 'recovery key shares authorise key operations'}`;
+  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares are required' : 'recovery key shares are required'}`;
   const drill = next.at(-1) ?? DRILL_COMMAND;
   const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It repeats these checks and offers the first drill.`;
   return [

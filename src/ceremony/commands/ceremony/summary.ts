@@ -78,7 +78,7 @@ function formatIssuedShares(place: string, { folder, state }: IssuedShareSet): s
   const what =
     state === 'void'
       ? 'discarded: these shares are not valid'
-      : 'each custodian must keep their file, unless "ceremony join" stored it';
+      : 'custodians must keep their file, unless "ceremony join" stored it';
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 

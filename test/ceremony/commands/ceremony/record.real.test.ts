@@ -37,7 +37,7 @@ describe('ceremony verify', () => {
   test('exits 5 when signatures are unchecked, and says so loudly', async () => {
     const { context, lines } = capture(base);
     expect(await run(verify, context, {}, ['made'])).toBe(5);
-    expect(lines.join('\n')).toContain('SIGNATURES UNCHECKED');
+    expect(lines.join('\n')).toMatch(/UNCHECKED +signatures +not verified/);
     expect(lines.at(-1)).toBe('NOT verified: 0 failed, 3 unchecked.');
   });
 

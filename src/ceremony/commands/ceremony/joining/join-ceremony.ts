@@ -36,7 +36,7 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
   try {
     if (keys.identity === undefined && options.key === undefined) {
       throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key was given with --key', {
-        hint: 'With your own gpg and SSH keys: quorate ceremony join INVITATION --key ~/.ssh/id_ed25519',
+        hint: 'Create a key with quorate custodian init. With your own gpg and SSH keys: quorate ceremony join INVITATION --key ~/.ssh/id_ed25519',
       });
     }
     const { path } = options;

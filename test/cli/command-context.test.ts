@@ -1,0 +1,16 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { errorCode, quorateHere } from '../support/quorate.ts';
+
+it('warns that quorate.yml is ignored', async () => {
+  const cwd = await mkdtemp(join(tmpdir(), 'quorate-yml-'));
+  onTestFinished(() => rm(cwd, { recursive: true }));
+  const run = (): ReturnType<typeof quorateHere> => quorateHere(['status', '--format', 'json'], { cwd });
+  expect((await run()).stderr).not.toContain('quorate.yml');
+  await writeFile(join(cwd, 'quorate.yml'), 'clusters: {}\n');
+  const ended = await run();
+  expect(errorCode(ended)).toBe('cluster-unknown');
+  expect(ended.stderr).toContain('quorate.yml is ignored: rename it to quorate.yaml');
+});
