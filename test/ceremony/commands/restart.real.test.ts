@@ -81,7 +81,7 @@ describe('quorate restart, with unseal shares', () => {
     onRestart = (index) => live.cluster.kill(index, 'SIGTERM');
     const stopped = await desk.run('restart', ...command, ...desk.shares, '--timeout', '5');
     expect([errorCode(stopped), restarted.length]).toEqual(['not-ready', 1]);
-    expect(unwrap(stopped.stderr)).toContain('does not respond 5 s after its restart');
+    expect(unwrap(stopped.stderr)).toContain('is unreachable 5 s after its restart');
 
     await startAll(live.cluster);
     onRestart = () => Promise.reject(new Error('the service manager refuses'));

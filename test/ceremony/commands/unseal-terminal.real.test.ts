@@ -224,7 +224,7 @@ describe('quorate unseal at a terminal', () => {
     for (const [text, shown] of [
       [share(0), 'Share 2 of 3'],
       [mistyped(share(1)), 'Share 3 of 3'],
-      [share(2), 'do not open peer-1 together'],
+      [share(2), 'was rejected by peer-1'],
       [share(0), 'Share 2 of 3'],
       [share(1), 'Share 3 of 3'],
     ] as const) {
