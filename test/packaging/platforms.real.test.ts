@@ -36,7 +36,8 @@ async function runSmoke(platform: readonly string[], node = process.execPath): P
 }
 
 describe.concurrent('a rehearsal, custodian commands and exec', () => {
-  it('work on arm64', async () => {
+  // Emulation is CPU-bound, and takes over six minutes beside the other tests.
+  it('work on arm64', { timeout: 1_200_000 }, async () => {
     const { stderr } = await runSmoke([], await arm64Node());
     expect(stderr).not.toContain(SWAP_WARNING);
   });
