@@ -5,7 +5,7 @@ import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hmacs.ts';
 
 /**
  * The closed schema of a record's events. What is not named here cannot be written, so that a share, a token,
- * a PIN or an OTP has no place. Text that people typed goes through `spoken`, which refuses what looks like one.
+ * a PIN or an OTP has no place. Text that people typed goes through `freeText`, which refuses what looks like one.
  */
 
 const containsNoSecret = v.check((text: string) => !mayContainSecret(text), 'must not contain a share or a token');
@@ -23,8 +23,9 @@ const place = v.pipe(
 export const isAddressOrPathSafeToRecord = (text: string): boolean => v.is(place, text);
 /** A name, an identifier. */
 const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
+export const MAX_FREE_TEXT_LENGTH = 400;
 /** Words of people or servers: one line, bounded, nothing that could be a share or a token in it. */
-const freeText = v.pipe(v.string(), v.maxLength(400), oneLine, containsNoSecret);
+const freeText = v.pipe(v.string(), v.maxLength(MAX_FREE_TEXT_LENGTH), oneLine, containsNoSecret);
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/));
 /** As audit devices write it (`sys/audit-hash`). */

@@ -4,10 +4,11 @@ import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { createNewFile } from '../../core/files/files.ts';
-import type { RecordEvent, RecordLine } from './events.ts';
+import { type RecordEvent, type RecordLine, MAX_FREE_TEXT_LENGTH } from './events.ts';
 import { FIRST_LINE_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 import { validateRecord, findEventOrderProblem, createInvalidRecordError } from './read.ts';
 import { upgradeLegacyLine } from './legacy-events.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
 
 interface RecorderOptions {
   readonly now?: () => Date;
@@ -172,7 +173,7 @@ class FileRecorder implements CeremonyRecorder {
     const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
     if (taken.length > 0) throw refused(taken.map((name) => `${name}: is set by the recorder, not by the caller`));
     const value = {
-      ...event,
+      ...truncateDescriptions(event),
       seq: this.#lines.length + 1,
       time: this.#now().toISOString(),
       prev: this.#last,
@@ -200,6 +201,23 @@ class FileRecorder implements CeremonyRecorder {
     }
     await this.#handle.sync();
   }
+}
+
+/** Fields that only describe an event. No code reads them. */
+const DESCRIPTION_FIELDS: ReadonlySet<string> = new Set(['text', 'finding', 'mend', 'happened']);
+
+/**
+ * A description can exceed the limit with many peers or long names, which must not stop a ceremony. A text that may
+ * contain a secret stays whole, so that the schema rejects it.
+ */
+function truncateDescriptions(event: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const truncate = (value: unknown): unknown =>
+    typeof value === 'string' && value.length > MAX_FREE_TEXT_LENGTH && !mayContainSecret(value)
+      ? `${value.slice(0, MAX_FREE_TEXT_LENGTH - 1).replace(/\p{Cs}$/u, '')}…`
+      : value;
+  return Object.fromEntries(
+    Object.entries(event).map(([name, value]) => [name, DESCRIPTION_FIELDS.has(name) ? truncate(value) : value]),
+  );
 }
 
 function refused(faults: readonly string[]): QuorateError {

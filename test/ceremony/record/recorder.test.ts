@@ -14,6 +14,19 @@ const fresh = (): string => join(temporary(), 'record.jsonl');
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('writing', () => {
+  test('truncates a long description, unless it contains a secret', async () => {
+    const path = fresh();
+    const recorder = await createRecord(path);
+    await recorder.append(opened);
+    const long = 'vault-1 is unreachable; '.repeat(16);
+    const token = `hvs.${'aB3dE5gH7j'.repeat(9)}`;
+    await expect(recorder.append({ event: 'note', text: `${long}${token}` })).rejects.toThrow();
+    await recorder.append({ event: 'note', text: `${long}${'🔑'.repeat(20)}` });
+    await recorder.close();
+    const { lines } = await readValidRecord(path);
+    expect(lines.slice(1)).toMatchObject([{ event: 'note', text: `${long}${'🔑'.repeat(7)}…` }]);
+  });
+
   test('each line is canonical, numbered, and carries the SHA-256 of the one before', async () => {
     const path = fresh();
     const head = await writeRecord(path, [opened, accepted(1), closed()], 'REHEARSAL');
