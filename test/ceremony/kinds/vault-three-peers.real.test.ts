@@ -61,7 +61,7 @@ describe('three peers of HashiCorp Vault', () => {
     const people = { acceptException: () => Promise.resolve(false) };
     const ceremony = await prepareRotation({ live, roster, people, script: { ceremony: 'drill' } });
     const refused = JSON.stringify(await ceremony.start().catch((error: unknown) => (error as QuorateError).faults));
-    const [, command = ''] = /by hand: vault ([^"]+)/.exec(refused) ?? [];
+    const [, command = ''] = /: vault (operator [^"]+)/.exec(refused) ?? [];
     expect(command, refused).toContain('-cancel');
     const env = { VAULT_TOKEN: token, VAULT_CACERT: cluster.caFile, HOME: cluster.folder };
     await promisify(execFile)(await serverBinary(), command.split(' '), { env });
