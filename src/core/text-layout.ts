@@ -80,7 +80,7 @@ export function formatRelativePath(cwd: string, path: string): string {
 const WIDE = /[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\uff01-\uff60]/gu;
 
 /** Columns of a terminal. Marks stand above, below or within the letter before them. */
-function displayWidth(cell: string): number {
+export function displayWidth(cell: string): number {
   const letters = stripVTControlCharacters(cell)
     .normalize('NFC')
     .replaceAll(/[\p{M}\p{Cf}]/gu, '');

@@ -14,6 +14,7 @@ import {
   checkPromptAnswerForSecret,
   maskInput,
 } from './input-mask.ts';
+import { wrapPromptMessage } from './wrap-prompt.ts';
 
 /** Where questions are asked: stdin is read, and stderr written so that stdout stays the result's. */
 interface PromptStreams {
@@ -56,11 +57,12 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     const ends = [signal, late, left.signal, options.signal].filter((one) => one !== undefined);
     const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(ends) });
     if (options.signal !== undefined) eraseOnAbort(prompt, question.type, options.signal);
+    const message = wrapPromptMessage(question.message, stderr.columns);
     pasting?.stop();
     hush.pause();
     left.begin();
     try {
-      const answers: Record<string, unknown> = await prompt({ ...question, name: 'answer' } as never);
+      const answers: Record<string, unknown> = await prompt({ ...question, message, name: 'answer' } as never);
       return answers['answer'];
     } catch (error) {
       const name = error instanceof Error ? error.name : '';
