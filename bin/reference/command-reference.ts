@@ -48,10 +48,7 @@ type Row = readonly [syntax: string, description: string];
 
 function toOptionRow([name, spec]: readonly [string, OptionSpec]): Row {
   const syntax = [formatOptionNames(name, spec), spec.value ?? ''].join(' ').trim();
-  return [
-    syntax,
-    `${describeOption(spec)}${spec.repeat === true && !/repeat|for each/.test(spec.description) ? '; repeatable' : ''}`,
-  ];
+  return [syntax, describeOption(spec)];
 }
 
 function renderTable(rows: readonly Row[]): string {

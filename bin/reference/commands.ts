@@ -1,5 +1,11 @@
 import { COMMANDS } from '../../src/main/command-table.ts';
-import type { ArgumentSpec, Command, CommandTableEntry, OptionSpec } from '../../src/cli/command.ts';
+import {
+  type ArgumentSpec,
+  type Command,
+  type CommandTableEntry,
+  type OptionSpec,
+  formatOptionDescription,
+} from '../../src/cli/command.ts';
 import { EXIT } from '../../src/core/errors.ts';
 
 /** A runnable command, as the manual page and the command reference describe it. */
@@ -45,6 +51,7 @@ export function formatOptionNames(name: string, { short }: OptionSpec): string {
   return short === undefined ? `--${name}` : `-${short}, --${name}`;
 }
 
-export function describeOption({ choices, description }: OptionSpec): string {
-  return choices === undefined ? description : `${description} (${choices.join(', ')})`;
+export function describeOption(spec: OptionSpec): string {
+  const description = formatOptionDescription(spec);
+  return spec.choices === undefined ? description : `${description} (${spec.choices.join(', ')})`;
 }

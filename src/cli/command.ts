@@ -74,3 +74,8 @@ export interface CommandTableEntry {
   /** The status of every failure of quorate itself, for a verb that else exits with the status of a program it ran. */
   readonly failure?: number;
 }
+
+/** Returns an option's description for the help and the manual, which says whether the option can be repeated. */
+export function formatOptionDescription({ description, repeat }: OptionSpec): string {
+  return repeat === true && !/repeat|for each|one per/.test(description) ? `${description}; repeatable` : description;
+}

@@ -5,6 +5,7 @@ import {
   type CommandTableEntry,
   type ParsedArguments,
   type OptionSpec,
+  formatOptionDescription,
 } from '../command.ts';
 import type { ProcessIo } from '../command-context.ts';
 
@@ -93,7 +94,10 @@ function addCommonOptions(verb: Program): void {
 
 function buildOption(name: string, spec: OptionSpec): Option {
   const short = (spec.short ?? '') === '' ? '' : `-${spec.short}, `;
-  const option = new Option(`${short}--${name}${spec.value === undefined ? '' : ` <${spec.value}>`}`, spec.description);
+  const option = new Option(
+    `${short}--${name}${spec.value === undefined ? '' : ` <${spec.value}>`}`,
+    formatOptionDescription(spec),
+  );
   if (spec.choices !== undefined) option.choices([...spec.choices]);
   if (spec.repeat === true) option.argParser((value: string, before?: readonly string[]) => [...(before ?? []), value]);
   return option;
