@@ -285,12 +285,17 @@ export async function createContext(
   return context;
 }
 
+/** Warns if `folder`, which has no quorate.yaml, has a quorate.yml. */
+export function warnAboutMisnamedConfig(folder: string, output: CommandOutput): void {
+  if (existsSync(join(folder, 'quorate.yml'))) {
+    output.warn('quorate.yml is ignored: rename it to quorate.yaml, or use --config');
+  }
+}
+
 async function readConfig(cwd: string, named: string | undefined, output: CommandOutput): Promise<Config | undefined> {
   // Without a file there is nothing to check, and the checker need not be loaded.
   if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
-    if (existsSync(join(cwd, 'quorate.yml'))) {
-      output.warn('quorate.yml is ignored: rename it to quorate.yaml, or use --config');
-    }
+    warnAboutMisnamedConfig(cwd, output);
     return undefined;
   }
   return (await import('../config/config.ts')).findConfig(cwd, named);

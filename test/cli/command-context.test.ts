@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { errorCode, quorateHere } from '../support/quorate.ts';
 
-it('warns that quorate.yml is ignored', async () => {
+it.each(['status', 'adopt'])('%s warns that quorate.yml is ignored', async (command) => {
   const cwd = await mkdtemp(join(tmpdir(), 'quorate-yml-'));
   onTestFinished(() => rm(cwd, { recursive: true }));
-  const run = (): ReturnType<typeof quorateHere> => quorateHere(['status', '--format', 'json'], { cwd });
+  const run = (): ReturnType<typeof quorateHere> => quorateHere([command, '--format', 'json'], { cwd });
   expect((await run()).stderr).not.toContain('quorate.yml');
   await writeFile(join(cwd, 'quorate.yml'), 'clusters: {}\n');
   const ended = await run();

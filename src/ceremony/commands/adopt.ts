@@ -143,7 +143,11 @@ export const command = defineCommand({
       const side = await planClusterSetup(context, cluster, administrator, options);
       const secretId = refused?.secretIdFile ?? join(folder, `${name}-login.secret-id`);
       const secretIdState = existsSync(secretId) ? 'changed' : 'new';
-      const differing = showChanges(context, side, makesLogin ? { path: secretId, state: secretIdState } : undefined);
+      const differing = showChanges(
+        context,
+        side,
+        makesLogin ? { path: secretId, state: secretIdState, addsAuth: refused === undefined } : undefined,
+      );
       if (!check && differing > 0) {
         const question = `Make ${differing === 1 ? 'this change' : `these ${differing} changes`}?`;
         const written = 'nothing was changed on the cluster; quorate.yaml has been written';
@@ -235,7 +239,7 @@ async function confirmAndWriteConfig(
 function showChanges(
   context: CommandContext,
   { changes }: ClusterSetupPlan,
-  secretId: { readonly path: string; readonly state: string } | undefined,
+  secretId: { readonly path: string; readonly state: string; readonly addsAuth: boolean } | undefined,
 ): number {
   const { output, cwd } = context;
   const differing = changes.filter(({ state }) => state !== 'same');
@@ -246,7 +250,8 @@ function showChanges(
       output.say(
         output.paint.strong(`${formatRelativePath(cwd, secretId.path)} (${secretId.state}, readable only by you)`),
       );
-      output.say('  the AppRole secret ID that quorate.yaml refers to; do not commit it');
+      output.say('  the AppRole secret ID; do not commit it');
+      if (secretId.addsAuth) output.say('  quorate.yaml gets an auth: section that refers to this file');
     }
   }
   return differing.length + (secretId === undefined ? 0 : 1);

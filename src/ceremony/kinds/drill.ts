@@ -15,6 +15,7 @@ import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/c
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
+import { wrapLines } from '../../core/text-layout.ts';
 
 const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_CEREMONY_SCRIPT_FIELDS });
 
@@ -73,6 +74,8 @@ function drillStep(): CeremonyStep {
         finding: `these custodians' shares are valid: ${givers.join(', ')}`.slice(0, 390),
         facts: { givers: givers.join(', ').slice(0, 390), unchanged: after },
       });
+      const result = `Drill passed. The servers accepted the shares of ${givers.join(', ')}.`;
+      for (const line of wrapLines(result, 80, '  ')) run.people.say(line);
     },
   };
 }

@@ -132,7 +132,7 @@ describe(`quorate adopt on ${SERVER}`, () => {
       for (const [turn, share] of live.shares.slice(0, 2).entries())
         await typeShare(terminal, `${turn + 1} of 2`, share);
       expect((await terminal.exit).code, terminal.screen()).toBe(0);
-      expect(terminal.screen()).toContain('Complete.');
+      expect(terminal.screen()).toMatch(/Drill passed\.[^]*Complete\./);
     });
 
     it('says what has been written when the changes to the cluster are refused', async () => {

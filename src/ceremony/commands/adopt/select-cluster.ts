@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
@@ -7,7 +8,7 @@ import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
 import type { KubernetesConfig } from '../../../config/kubernetes.ts';
 import type { ConfigDraft } from '../../../cli/connect-cluster/draft-quorate-yaml.ts';
-import type { CommandContext } from '../../../cli/command-context.ts';
+import { type CommandContext, warnAboutMisnamedConfig } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
 import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
@@ -43,6 +44,7 @@ export async function resolveClusterToAdopt(
   const { cluster: name, address } = values;
   const unwritten = await context.unwritten();
   const config = existsSync(unwritten.file) ? await context.config() : undefined;
+  if (config === undefined) warnAboutMisnamedConfig(dirname(unwritten.file), context.output);
   const kubernetes = await readKubernetesOptions(context, values);
   if (config !== undefined && (address ?? kubernetes) !== undefined && name === undefined) {
     const where = kubernetes === undefined ? 'at --address' : 'in these pods';

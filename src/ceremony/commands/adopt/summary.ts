@@ -36,12 +36,18 @@ const ADOPT_COMMAND = 'quorate adopt';
 /** What people read at the end: what is so, and what they have to do. */
 export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealStatus, paint: TextColours): string[] {
   const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
-  const differing = changes.filter(({ state }) => state !== 'same').length + (file.state === 'same' ? 0 : 1);
+  const confirmed = changes.filter(({ state }) => state !== 'same').length;
+  const differing = confirmed + (file.state === 'same' ? 0 : 1);
+  // The file has a confirmation of its own, so the count repeats the number that the administrator agreed to.
+  const done = [
+    ...(file.state === 'same' ? [] : [`Wrote ${file.path}.`]),
+    ...(confirmed === 0 ? [] : [`Applied and verified ${formatCount(confirmed, 'change', 'changes')}.`]),
+  ];
   const summary =
     differing === 0
       ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
       : applied
-        ? paint.good(`Applied and verified ${formatCount(differing, 'change', 'changes')}.`)
+        ? paint.good(done.join(' '))
         : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
   const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares are required' : 'recovery key shares are required'}`;
   const drill = next.at(-1) ?? DRILL_COMMAND;
