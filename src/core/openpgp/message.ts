@@ -19,7 +19,7 @@ export function decodePgpMessage(input: Uint8Array): Uint8Array {
   const blocks = findArmouredBlocks(text);
   const messages = blocks.filter(({ kind }) => kind === 'MESSAGE');
   const [message] = messages;
-  if (messages.length > 1) throw several(messages.length);
+  if (messages.length > 1) throw new MultipleMessagesError(messages.length);
   if (message !== undefined) return encrypted(decodeBase64OrHex(message.body) ?? refuseDamaged());
   if (text.includes(BEGIN)) throw refuse('the OpenPGP message is truncated: its END line is missing');
   if (text.includes('-----BEGIN')) throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
@@ -41,7 +41,7 @@ export function isPgpMessage(input: Uint8Array): boolean {
     decodePgpMessage(input);
     return true;
   } catch (error) {
-    return error instanceof QuorateError && error.message.startsWith(SEVERAL);
+    return error instanceof MultipleMessagesError;
   }
 }
 
@@ -54,7 +54,7 @@ function onlyRun(text: string): Uint8Array {
   }
   const [only, ...others] = found.values();
   if (only === undefined) throw refuse('the input is not an OpenPGP message');
-  if (others.length > 0) throw several(found.size);
+  if (others.length > 0) throw new MultipleMessagesError(found.size);
   return only;
 }
 
@@ -81,12 +81,12 @@ function refuseDamaged(): never {
   throw refuse('the OpenPGP message is damaged');
 }
 
-const SEVERAL = 'the input contains several OpenPGP messages';
-
-function several(count: number): QuorateError {
-  return new QuorateError('share-undecryptable', `${SEVERAL} (${count})`, {
-    hint: 'Save the message that was encrypted to you in a separate file, and use that file.',
-  });
+class MultipleMessagesError extends QuorateError {
+  constructor(count: number) {
+    super('share-undecryptable', `the input contains several OpenPGP messages (${count})`, {
+      hint: 'Save the message that was encrypted to you in a separate file, and use that file.',
+    });
+  }
 }
 
 function refuse(message: string): QuorateError {
