@@ -71,7 +71,7 @@ export interface PollOptions {
 }
 
 /**
- * Calls `check` at a fixed interval until `isPlanActionDone` accepts its result or the timeout is over.
+ * Calls `check` at a fixed interval until `isDone` accepts its result or the timeout is over.
  * @returns the last result, which the caller must test. @throws the error of `check`; `AbortError` if `signal` is aborted.
  */
 export async function pollUntil<T>(

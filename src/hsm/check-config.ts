@@ -21,6 +21,7 @@ import {
   validateSealSettings,
   type SealSettingProblem,
 } from './kms/configuration.ts';
+import type { Environment } from '../core/programs/run.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
@@ -33,8 +34,6 @@ export interface ConfiguredHsmSeal {
   /** The stanza of the plugin that serves it; undefined where the server brings it. */
   readonly plugin: PluginStanza | undefined;
 }
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * The settings of a seal as the server, or its plugin, reads them in this environment; without tokens where another

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect, createSecureContext, type SecureContext } from 'node:tls';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
 import { readTextFile } from '../core/files/files.ts';
 import { PEER_FILES } from './cluster-files.ts';
+import { pollUntil } from '../core/retry.ts';
 
 // Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
 // Should this process die before that, `read` ends and the server never starts.
@@ -89,14 +89,13 @@ export class ServerProcess {
    */
   async listening(signal?: AbortSignal): Promise<void> {
     const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
-    const limit = Date.now() + START_TIMEOUT_MS;
-    for (;;) {
+    const check = async (): Promise<boolean> => {
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
       if (!this.running) throw await this.#failure('exited while starting');
-      if (await answers(this.place.port, secureContext)) return;
-      if (Date.now() > limit) throw await this.#failure('is not listening after 2 minutes');
-      await sleep(POLL_INTERVAL_MS);
-    }
+      return answers(this.place.port, secureContext);
+    };
+    const isListening = await pollUntil(check, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
+    if (!isListening) throw await this.#failure('is not listening after 2 minutes');
   }
 
   /**

@@ -1,7 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
 import { writeNewFile } from '../core/files/files.ts';
 import type { Pkcs11LibraryOpener, OutOfProcessPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
@@ -11,6 +10,7 @@ import type { Peer } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { REHEARSAL_CLUSTER } from './render-ceremony-scripts.ts';
 import { PEER_FILES, SEAL_STANZA_PATTERN } from '../local-cluster/cluster-files.ts';
+import { pollUntil } from '../core/retry.ts';
 
 const KEY_LABEL = 'seal';
 
@@ -234,10 +234,8 @@ async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal)
 }
 
 async function until(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
-  const limit = Date.now() + AUTO_UNSEAL_TIMEOUT_MS;
-  while (!(await condition())) {
-    if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
-    if (Date.now() > limit) throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);
-    await sleep(100);
-  }
+  const limits = { timeoutMs: AUTO_UNSEAL_TIMEOUT_MS, intervalMs: 100 };
+  if (await pollUntil(condition, (isMet) => isMet || signal.aborted, limits)) return;
+  if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
+  throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);
 }

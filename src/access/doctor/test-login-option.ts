@@ -1,10 +1,10 @@
 import { type AuthMethodSettings, parseLoginOption } from '../../config/auth-methods.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Environment } from '../../vault/cluster/environment-variables.ts';
 import { loginWithJwt } from '../../vault/auth/jwt.ts';
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 const HINT =
   'For example --try cert,role=billing,certificate=billing.pem,key=billing.key, or jwt,role=ci,variable=ID_TOKEN.';

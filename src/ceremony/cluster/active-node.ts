@@ -3,6 +3,7 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { type PeerStatus, fetchClusterStatus } from './peer-status.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const ELECTION_TIMEOUT_MS = 20_000;
 /** With all peers just restarted. */
@@ -32,18 +33,17 @@ export async function waitForActivePeer(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   hopeful: (surveys: readonly PeerStatus[]) => boolean = () => true,
 ): Promise<Peer | undefined> {
-  const deadline = Date.now() + ELECTION_TIMEOUT_MS;
-  for (;;) {
-    const surveys = await fetchClusterStatus(run);
-    const active = surveys.find(({ state }) => state === 'active');
-    if (active !== undefined) return active.peer;
-    if (Date.now() > deadline || !hopeful(surveys)) {
-      const { fault } = surveys.find((one) => one.fault?.code === 'rate-limited') ?? {};
-      if (fault !== undefined) throw new QuorateError(fault.code, fault.message, fault);
-      return undefined;
-    }
-    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
-  }
+  const isActive = ({ state }: PeerStatus): boolean => state === 'active';
+  const statuses = await pollUntil(
+    () => fetchClusterStatus(run),
+    (found) => found.some(isActive) || !hopeful(found),
+    { timeoutMs: ELECTION_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal },
+  );
+  const active = statuses.find(isActive);
+  if (active !== undefined) return active.peer;
+  const { fault } = statuses.find((one) => one.fault?.code === 'rate-limited') ?? {};
+  if (fault !== undefined) throw new QuorateError(fault.code, fault.message, fault);
+  return undefined;
 }
 
 /** Peers that were just unsealed elect a leader within seconds; sealed ones never do. To be given to `waitForActivePeer`. */

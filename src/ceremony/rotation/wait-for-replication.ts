@@ -3,6 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const APPLY_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 250;
@@ -19,35 +20,37 @@ export async function waitForRaftReplication(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   every: boolean,
 ): Promise<void> {
-  const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let target: number | undefined;
-  for (;;) {
-    const surveys = await fetchClusterStatus(run);
-    const leader = surveys.find(({ state }) => state === 'active')?.leader;
+  const check = async () => {
+    const statuses = await fetchClusterStatus(run);
+    const leader = statuses.find(({ state }) => state === 'active')?.leader;
     target ??= leader?.committedIndex ?? leader?.appliedIndex;
-    const behind = surveys.filter(({ state, leader: own }) => {
+    const behind = statuses.filter(({ state, leader: own }) => {
       if (state !== 'active' && state !== 'standby') return every;
       return target !== undefined && own?.appliedIndex !== undefined && own.appliedIndex < target;
     });
-    // Storage other than Raft has one state for all.
-    if (leader !== undefined && behind.length === 0) {
-      const isBlind = ({ seal, leader: own }: PeerStatus): boolean =>
-        seal?.storageType === 'raft' && own !== undefined && (target === undefined || own.appliedIndex === undefined);
-      if (surveys.length > 1 && surveys.some(isBlind))
-        await sleep(MAX_FOLLOWER_LAG_MS, undefined, { signal: run.signal });
-      return;
-    }
-    if (Date.now() > deadline) {
-      const why = behind.map((one) =>
-        prefixWithPeerName(
-          one.peer.name,
-          isPeerUnsealed(one) ? 'it has not caught up with the leader' : describePeerState(one),
-        ),
-      );
-      throw new QuorateError('not-ready', why.length === 0 ? 'the cluster has no active node' : why.join('; '), {
-        hint: 'Start the servers that are down. Do not restart other servers or destroy old shares. Then resume the ceremony.',
-      });
-    }
-    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+    return { statuses, behind, isReplicated: leader !== undefined && behind.length === 0 };
+  };
+  const { statuses, behind, isReplicated } = await pollUntil(check, (result) => result.isReplicated, {
+    timeoutMs: APPLY_TIMEOUT_MS,
+    intervalMs: POLL_INTERVAL_MS,
+    signal: run.signal,
+  });
+  if (!isReplicated) {
+    const why = behind.map((one) =>
+      prefixWithPeerName(
+        one.peer.name,
+        isPeerUnsealed(one) ? 'it has not caught up with the leader' : describePeerState(one),
+      ),
+    );
+    throw new QuorateError('not-ready', why.length === 0 ? 'the cluster has no active node' : why.join('; '), {
+      hint: 'Start the servers that are down. Do not restart other servers or destroy old shares. Then resume the ceremony.',
+    });
+  }
+  // Only Raft peers can lag: other storage backends are shared by all peers.
+  const hidesRaftIndex = ({ seal, leader: own }: PeerStatus): boolean =>
+    seal?.storageType === 'raft' && own !== undefined && (target === undefined || own.appliedIndex === undefined);
+  if (statuses.length > 1 && statuses.some(hidesRaftIndex)) {
+    await sleep(MAX_FOLLOWER_LAG_MS, undefined, { signal: run.signal });
   }
 }

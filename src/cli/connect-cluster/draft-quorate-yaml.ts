@@ -13,8 +13,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { readTlsVariables, readVaultVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { parseCertificatePin } from '../../vault/http/tls.ts';
-
-type Env = Readonly<Record<string, string | undefined>>;
+import type { Environment } from '../../core/programs/run.ts';
 
 /** A `quorate.yaml` that is still to be written, and clusters that it does not describe yet. */
 export interface ConfigDraft {
@@ -33,7 +32,7 @@ export interface ConfigDraft {
 
 /** @param keep told of every cluster, so that its connections end with the command. */
 export function createConfigDraft(
-  env: Env,
+  env: Environment,
   cwd: string,
   named: string | undefined,
   keep: (cluster: ConnectedCluster) => ConnectedCluster,
@@ -57,7 +56,7 @@ export function createConfigDraft(
   };
 }
 
-function describeServers(choice: ClusterSelection, env: Env, cwd: string): ClusterConfig | undefined {
+function describeServers(choice: ClusterSelection, env: Environment, cwd: string): ClusterConfig | undefined {
   const addresses = [choice.address ?? readVaultVariable(env, 'ADDR') ?? []].flat();
   const settings = addresses.map((address) => resolveServerSettings(address, choice, env, cwd));
   const [first] = settings;

@@ -3,9 +3,9 @@ import type { PeerConfig } from '../../config/config.ts';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { buildProgramEnvironment } from '../../core/programs/program-environment.ts';
-import type { Environment } from '../../vault/cluster/environment-variables.ts';
 import { Kubectl } from '../../vault/kubernetes/kubectl.ts';
 import { discoverPods, type PodPeer } from '../../vault/kubernetes/pods.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** Credential plugins need arbitrary variables, so kubectl gets all but those with which quorate logs in. */
 export function buildKubectlEnvironment(env: Environment, auths: readonly AuthSettings[] = []): Record<string, string> {

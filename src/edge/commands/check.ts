@@ -12,13 +12,14 @@ import { type Finding, hasErrorFinding, toFindingJson } from '../../core/diagnos
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { openAuditLogsFromArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
-import { type Environment, readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
+import { readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { checkEdgeProxy } from '../check/run-proxy-checks.ts';
 import type { ClientCertificate } from '../check/proxy-check-context.ts';
 import type { UntestedProxyFeature } from '../check/report.ts';
 import { resolveEdgeProxyTopology } from '../proxy-topology.ts';
 import { probeTcpPort } from '../connection-probes.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */
 export const command = defineCommand({

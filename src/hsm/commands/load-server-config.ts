@@ -8,6 +8,7 @@ import type { VaultServerUnixUser } from '../file-permissions.ts';
 import type { HsmConnectionContext } from '../open-seal-hsm-token.ts';
 import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** A server's logins, and what changes how Node runs, are no business of a plugin or a library that is tried. */
 const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_(?!HSM_).*(?:TOKEN|SECRET|PASSWORD)|^NODE_/;
@@ -37,8 +38,6 @@ export async function loadServerConfig(context: CommandContext, path: string): P
   );
   return parseServerConfig(files);
 }
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A server's environment of which nothing is known, not even the folder that its systemd credentials are in. */
 export const PLACEHOLDER_SERVER_ENV_VARS: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };

@@ -5,6 +5,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { OAEP_HASHES, type OaepHash } from '../pkcs11/mechanisms.ts';
 import { parseSlot } from '../pkcs11/token.ts';
 import { type HsmKeyReference, type SealMechanism, SEAL_MECHANISMS } from './envelope.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** Where a PIN comes from. Never more of it than that is kept. */
 export type PinSource =
@@ -114,8 +115,6 @@ const MECHANISM_NAMES: Readonly<Record<string, SealMechanism>> = {
   '4231': 'aes-gcm',
   '9': 'rsa-oaep',
 };
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Reads the stanza of a seal.

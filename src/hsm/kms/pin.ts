@@ -4,12 +4,11 @@ import { dirname, resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { PinSource } from './configuration.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** The most bytes that a source of a PIN may have. */
 export const MAX_PIN_BYTES = 1024;
 const OTHERS = 0o077;
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * The PIN as its source has it now; the caller wipes it. Synchronous, as all that a token's thread does.

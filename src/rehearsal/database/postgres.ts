@@ -2,7 +2,6 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chown, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
@@ -17,6 +16,7 @@ import {
   WAIT_THEN_EXEC_SHELL_SCRIPT,
 } from '../../local-cluster/server-process.ts';
 import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const DATA_FOLDER = 'data';
 const LOG_FILE = 'server.log';
@@ -165,12 +165,13 @@ export class TemporaryPostgres {
   }
 
   async #waitUntil(isDone: () => boolean | Promise<boolean>): Promise<void> {
-    const deadline = Date.now() + START_TIMEOUT_MS;
-    while (!(await isDone())) {
+    const check = async (): Promise<boolean> => {
+      if (await isDone()) return true;
       if (this.#options.signal.aborted) throw createCancelledError();
-      if (Date.now() > deadline) throw await this.#describeFailure('is not ready after 2 minutes');
-      await sleep(POLL_INTERVAL_MS);
-    }
+      return false;
+    };
+    const isReady = await pollUntil(check, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
+    if (!isReady) throw await this.#describeFailure('is not ready after 2 minutes');
   }
 
   #describeFailure(problem: string): Promise<QuorateError> {

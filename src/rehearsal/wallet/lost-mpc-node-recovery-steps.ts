@@ -1,6 +1,5 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { toSignatureFileBaseName } from '../../ceremony/record/participants.ts';
 import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
@@ -24,6 +23,7 @@ import {
 import type { WalletScenarioContext } from './scenario-state.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import { rehearseMpcNodeEnrollment } from './keygen-sign-refresh-steps.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 /* The steps from the loss of a node to the verified record of its restore. */
 
@@ -107,14 +107,17 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
 }
 
 async function waitForInvitation({ directory, signal }: WalletScenarioContext): Promise<string> {
-  while (!signal.aborted) {
+  const findInvitation = async (): Promise<string | undefined> => {
     // The restore command creates the folder.
     const names = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.handover)).catch(() => []);
-    const name = names.find((one) => one.endsWith('.invitation'));
-    if (name !== undefined) return join(WALLET_REHEARSAL_FOLDERS.handover, name);
-    await sleep(POLL_INTERVAL_MS);
-  }
-  throw createCancelledError();
+    return names.find((one) => one.endsWith('.invitation'));
+  };
+  const name = await pollUntil(findInvitation, (found) => found !== undefined || signal.aborted, {
+    timeoutMs: Infinity,
+    intervalMs: POLL_INTERVAL_MS,
+  });
+  if (name === undefined || signal.aborted) throw createCancelledError();
+  return join(WALLET_REHEARSAL_FOLDERS.handover, name);
 }
 
 /** @returns whether the record verifies, with the signatures of all its participants. */

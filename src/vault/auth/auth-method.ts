@@ -1,9 +1,9 @@
 import type { AuthMethod, AuthMethodSettings } from '../../config/auth-methods.ts';
-import type { Environment } from '../cluster/environment-variables.ts';
 import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { LoginResult } from './login-request.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** Below the five failures after which both servers lock a user out by default. */
 export const MAX_PASSWORD_ATTEMPTS = 3;

@@ -1,10 +1,10 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { apiCall, endpointPath } from '../api/commands.ts';
 import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
 import type { Peer, PeerSession } from '../cluster/peer.ts';
 import { tryRevokeOwnToken } from './token-lifecycle.ts';
 import { createReauthenticatingSession } from './reauthenticating-session.ts';
 import type { LoginResult } from './login-request.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 /** A token that was made on the leader reaches its standbys a moment later. */
 const REPLICATION_TIMEOUT_MS = 3000;
@@ -79,21 +79,19 @@ export async function revokeLoginTokens(
   return left;
 }
 
-async function isTokenAccepted(session: PeerSession): Promise<boolean> {
-  const deadline = Date.now() + REPLICATION_TIMEOUT_MS;
-  for (;;) {
+function isTokenAccepted(session: PeerSession): Promise<boolean> {
+  const check = async (): Promise<boolean> => {
     try {
       const look = await session.request(...apiCall('tokenLookupSelf'));
       if (look.status === 200) return true;
       if (look.status !== 403) throw toResponseError(session.peer.name, `GET ${LOOKUP_SELF_PATH}`, look);
-      if (!isInvalidTokenResponse(look)) return true;
+      return !isInvalidTokenResponse(look);
     } catch (error) {
       session.close();
       throw error;
     }
-    if (Date.now() > deadline) return false;
-    await sleep(POLL_INTERVAL_MS);
-  }
+  };
+  return pollUntil(check, Boolean, { timeoutMs: REPLICATION_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
 }
 
 async function revokeOnAnyPeer({ session, accessor }: LoginResult, peers: readonly Peer[]): Promise<boolean> {

@@ -3,9 +3,9 @@ import { request as tlsRequest, type RequestOptions } from 'node:https';
 import { setTimeout as pause } from 'node:timers/promises';
 import { concatBytes } from '../../core/bytes.ts';
 import { loadDefaultCaCertificates } from '../../core/trusted-cas.ts';
-import type { Environment } from '../cluster/environment-variables.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 const MAX_ATTEMPTS = 4;
 const FIRST_RETRY_DELAY_MS = 500;

@@ -1,9 +1,10 @@
 import { isAbsolute, join } from 'node:path';
 import { concatBytes } from '../../core/bytes.ts';
-import { type Environment, readVaultPathVariable } from '../cluster/environment-variables.ts';
+import { readVaultPathVariable } from '../cluster/environment-variables.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 const MAX_TOKEN_BYTES = 8192;
 const NEWLINE = 0x0a;

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { readPath } from '../api/commands.ts';
-import { type Environment, readVaultPathVariable, readVaultVariable } from '../cluster/environment-variables.ts';
+import { readVaultPathVariable, readVaultVariable } from '../cluster/environment-variables.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import { findTokenHelper, runTokenHelper } from './token-helper.ts';
@@ -13,6 +13,7 @@ import { isInvalidTokenResponse } from '../responses/errors.ts';
 import { getVaultEnvVariableName, getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import { requestTokenLookupSelf } from './token-lifecycle.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /** With the token that is at hand, or without one through Vault Agent or Vault Proxy. */
 export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, surroundings, options) => {

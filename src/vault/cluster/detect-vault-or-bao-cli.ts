@@ -1,13 +1,12 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { ServerProduct } from './server-product.ts';
+import type { Environment } from '../../core/programs/run.ts';
 
 /*
  * Hints name the user's own command-line client: `vault` or `bao`. Hints are written deep inside calls that never ask which
  * server they talk to, so this module remembers the evidence that a command comes across.
  */
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 let environment: Environment = {};
 let identified: ServerProduct | undefined;

@@ -7,8 +7,7 @@ import { createFileContentGivenAsPathError } from '../../core/files/file-errors.
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
 import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
 import type { PeerSettings } from './peer-settings.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
+import type { Environment } from '../../core/programs/run.ts';
 
 const UNITS: Readonly<Record<string, number>> = {
   ns: 1e-6,

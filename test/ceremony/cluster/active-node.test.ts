@@ -1,6 +1,6 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import { ActiveNodeSession } from '../../../src/ceremony/cluster/active-node.ts';
+import { ActiveNodeSession, requireActivePeer } from '../../../src/ceremony/cluster/active-node.ts';
 import { codeOf } from '../../support/errors.ts';
 
 /** A peer that has been leading for so many ms when it is first asked, and is elected anew after some looks. */
@@ -51,4 +51,22 @@ it('ends when there is another election meanwhile', async () => {
   const { run } = leading(4000, { after: 3 });
   const leadership = await ActiveNodeSession.find(run);
   expect(await codeOf(leadership.untilSteady(run))).toBe('leader-changed');
+});
+
+it('advises unsealing when no peer becomes active', async () => {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => {
+    vi.useRealTimers();
+  });
+  const sealStatus = () => {
+    vi.setSystemTime(Date.now() + 15_000);
+    return Promise.resolve({ initialised: true, sealed: true });
+  };
+  const run = {
+    cluster: { peers: [{ name: 'peer-1', sealStatus, health: () => Promise.resolve({}) }] },
+  } as unknown as CeremonyContext;
+  await expect(requireActivePeer(run)).rejects.toMatchObject({
+    code: 'not-ready',
+    hint: expect.stringContaining('quorate unseal') as string,
+  });
 });
