@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { defineConfig, type Plugin } from 'rolldown';
 import { licencesOf } from './bin/licences.ts';
@@ -90,28 +90,48 @@ const finish: Plugin = {
   },
 };
 
+/** Returns a chunk group. Fails for a file that has moved, which would otherwise only make every start slower. */
+function defineChunk(name: string, ...files: string[]): { name: string; test: (id: string) => boolean } {
+  const ids = new Set(files.map((file) => realpathSync(join(root, file))));
+  return { name, test: (id) => ids.has(id) };
+}
+
 /**
- * What is loaded together, by all commands or by those that must start fast: a chunk each, with all that it needs,
- * because finding and reading a file of its own for each part takes longer than the part itself. The rest is left as
- * rolldown splits it. What is named first is taken first, so that nothing is drawn into a chunk that others load.
+ * Modules that are loaded together, by every command or by a command that must start fast. Each group becomes one chunk
+ * with its dependencies, because opening a file for each module takes longer than running it. A module belongs to the
+ * first group that needs it, so the groups that most commands load come first.
  */
 const loadedTogether = [
-  // By everything.
-  { name: 'error-codes', test: /\/src\/core\/(build|errors)\.ts$/ },
-  // By every command.
-  {
-    name: 'command',
-    test: /\/src\/(cli\/(command-line|context|cluster-options|command|whole-number|terminal\/(output|prompts))|core\/(files\/files|layout))\.ts$/,
-  },
-  // By who asks a server, and by who logs in there.
-  { name: 'client', test: /\/src\/(cli\/connect-cluster|vault\/versioned)\.ts$/ },
-  { name: 'login', test: /\/src\/(cli\/log-in|vault\/login\/(login|approle))\.ts$/ },
-  // By who reads anything by a schema, and by who reads a quorate.yaml.
-  { name: 'schema', test: /\/src\/config\/logins\.ts$/ },
-  { name: 'config', test: /\/src\/config\/config\.ts$/ },
-  // By a node that boots: until it has sent its login, and while it waits for the reply.
-  { name: 'node', test: /\/src\/wallet\/(commands\/(node\/boot|shares\/wallet)|shares\/(hand-over|home))\.ts$/ },
-  { name: 'boot', test: /\/src\/wallet\/shares\/(boot|kv-store)\.ts$/ },
+  // Every start.
+  defineChunk('error-codes', 'src/core/package-info.ts', 'src/core/errors.ts'),
+  // Every command.
+  defineChunk(
+    'command',
+    'src/cli/command-line.ts',
+    'src/cli/command-context.ts',
+    'src/cli/cluster-options.ts',
+    'src/cli/command.ts',
+    'src/cli/integer-option.ts',
+    'src/cli/terminal/output.ts',
+    'src/cli/terminal/prompts.ts',
+    'src/core/files/files.ts',
+    'src/core/text-layout.ts',
+  ),
+  // Commands that call a server, and commands that log in.
+  defineChunk('client', 'src/cli/connect-cluster.ts', 'src/vault/kv/check-and-set.ts'),
+  defineChunk('login', 'src/cli/log-in.ts', 'src/vault/auth/login.ts', 'src/vault/auth/approle.ts'),
+  // Commands that validate input with a schema, and commands that read quorate.yaml.
+  defineChunk('schema', 'src/config/auth-methods.ts'),
+  defineChunk('config', 'src/config/config.ts'),
+  // node boot: the first group until it has sent its login request, the second while it waits for the response.
+  defineChunk(
+    'node',
+    'src/wallet/commands/node/boot.ts',
+    'src/wallet/cli/load-wallet.ts',
+    'src/wallet/shares/exec-with-shares.ts',
+    'src/wallet/shares/node-key-files.ts',
+  ),
+  defineChunk('boot', 'src/wallet/shares/load-shares-at-boot.ts', 'src/wallet/shares/kv-store.ts'),
 ];
 
 /**
