@@ -7,22 +7,22 @@ import { QuorateError } from '../../core/errors.ts';
 import type { PolicyRule, VaultResource } from '../../vault/setup/resource.ts';
 import { readCeremonyTemplate } from '../../core/files/ceremony-templates.ts';
 
-/** The login that ceremonies use, as `ceremonies/init.yaml` makes it. */
+/** The AppRole that ceremonies use, as `ceremonies/init.yaml` creates it. */
 export interface CeremonyAppRole {
   readonly mount: string;
-  /** Its API path. */
+  /** The role's API path. */
   readonly path: string;
 }
 
 export interface CeremonyPrerequisites {
-  /** Where the lock is; what a login may do in ceremonies. */
+  /** The mount that holds the ceremony lock, and the ceremony policy. */
   readonly common: readonly VaultResource[];
-  /** The login itself. */
+  /** The AppRole auth mount and role. */
   readonly login: readonly VaultResource[];
   readonly role: CeremonyAppRole;
 }
 
-/** What ceremonies need on a cluster: the same that an init writes there, from the same reviewed script. */
+/** Loads the resources that ceremonies need from the reviewed init script, so that adopt writes the same ones. */
 export async function loadCeremonyPrerequisites(): Promise<CeremonyPrerequisites> {
   const { text, file } = await readCeremonyTemplate('init');
   const { 'first-writes': writes, 'ceremony-login': login } = (await loadCeremonyScript(text, file))
@@ -50,7 +50,7 @@ export async function loadCeremonyPrerequisites(): Promise<CeremonyPrerequisites
   };
 }
 
-/** What an administrator's login has to be allowed so that it can look at these things, and make them. */
+/** Returns the policy rules that an administrator's token needs to read and create the resources. */
 export function buildAdoptPolicyRules(
   resources: readonly VaultResource[],
   role: CeremonyAppRole | undefined,
@@ -70,19 +70,19 @@ export function buildAdoptPolicyRules(
   return [...rules, ...login, ['sys/audit', 'read', 'sudo']];
 }
 
-/** What tells who belongs to the cluster. Without it people have to give the addresses. */
+/** Policy rules for listing a cluster's members. Without them, the operator must supply the addresses. */
 export const PEER_DISCOVERY_POLICY_RULES: readonly PolicyRule[] = [
   ['sys/ha-status', 'read'],
   ['sys/storage/raft/configuration', 'read'],
   ['sys/config/state/sanitized', 'read'],
 ];
 
-/** An audit device that writes to `file` on every server, for HashiCorp Vault. */
+/** Returns an audit device that writes to `file` on every server, for HashiCorp Vault. */
 export function buildFileAuditDevice(file: string): VaultResource {
   return { kind: 'plain', path: 'sys/audit/file', data: { type: 'file', options: { file_path: file } } };
 }
 
-/** The same for OpenBao, whose servers take audit devices from their configuration only. */
+/** Returns the file audit stanza for OpenBao, which takes audit devices only from the server configuration. */
 export function renderAuditStanza(file: string): readonly string[] {
   return ['audit "file" "main" {', '  options {', `    file_path = ${JSON.stringify(file)}`, '  }', '}'];
 }

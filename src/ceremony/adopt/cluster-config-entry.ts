@@ -6,10 +6,10 @@ import { appendYaml, hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import type { LocatedPeer } from './locate-peers.ts';
 import { addSchemaComment } from '../../core/documents/schema-comment.ts';
 
-/** A cluster as quorate.yaml is to describe it. Files are relative to quorate.yaml. */
+/** A cluster entry to write to quorate.yaml. File paths are relative to quorate.yaml. */
 export interface ClusterConfigEntry {
   readonly name: string;
-  /** Where the file describes the cluster already: only those that it lacks. */
+  /** The peers to add. For an existing entry, only those that it lacks. */
   readonly peers: readonly LocatedPeer[];
   readonly connection: Pick<ClusterConfig, 'kubernetes' | 'ca' | 'client-certificate' | 'client-key'>;
   readonly clusterId: string;
@@ -21,9 +21,9 @@ const CONFIG_HEADER_COMMENT = `The clusters that quorate manages. This file has 
 quorate status      shows every peer`;
 
 /**
- * The text of quorate.yaml with this cluster in it. What is there stays as it was written: only peers and settings that
- * are missing are added.
- * @param text undefined where there is no file yet.
+ * Returns the text of quorate.yaml with the cluster added. Existing text is preserved: only missing peers and settings
+ * are added.
+ * @param text undefined if the file does not exist yet.
  */
 export function addClusterToConfig(text: string | undefined, description: ClusterConfigEntry): string {
   const { name, peers, connection, clusterId, roster, auth } = description;

@@ -5,20 +5,20 @@ import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 
-/** One server of a cluster, as the cluster speaks of it. */
+/** One server of a cluster, as the cluster reports it. */
 export interface ClusterMember {
-  /** Its Raft id where an administrator chose one, else the name of its host. */
+  /** The Raft node ID if an administrator chose one, else the host name. */
   readonly name: string;
-  /** What it tells clients to use. Unknown while it is sealed or down. */
+  /** The advertised API address. Unknown while the server is sealed or down. */
   readonly address?: string;
-  /** `host:port`, where the other servers reach it. */
+  /** The `host:port` at which the other servers reach this one. */
   readonly clusterAddress: string;
   readonly leads: boolean;
 }
 
 interface ClusterMembership {
   readonly nodes: readonly ClusterMember[];
-  /** Whether it is known that there are no others: Raft lists its members, other storage only those that are unsealed. */
+  /** True if the list is known to be complete. Raft lists all members; other storage lists only unsealed ones. */
   readonly complete: boolean;
 }
 
@@ -36,8 +36,8 @@ interface RaftServer {
 }
 
 /**
- * Who belongs to the cluster. What this login may not read is left out.
- * @throws QuorateError `server-unreachable` and its like.
+ * Lists the cluster's members. Endpoints that the token may not read are skipped.
+ * @throws QuorateError `server-unreachable` and similar codes.
  */
 export async function fetchClusterMembers(session: PeerSession, signal: AbortSignal): Promise<ClusterMembership> {
   const root = session.inNamespace('');
@@ -49,7 +49,7 @@ export async function fetchClusterMembers(session: PeerSession, signal: AbortSig
   return mergeHaAndRaftMembers(ha, raft);
 }
 
-/** Both lists name a server by its cluster address. */
+/** Merges the HA and Raft member lists, matching servers by cluster address. */
 export function mergeHaAndRaftMembers(ha: readonly HaNode[], raft: readonly RaftServer[]): ClusterMembership {
   const open = ha.map(({ host, api, cluster, active }) => ({
     name: host,
@@ -66,10 +66,10 @@ export function mergeHaAndRaftMembers(ha: readonly HaNode[], raft: readonly Raft
   return { nodes: assignUniqueNames(nodes), complete: true };
 }
 
-/** A server whose configuration names no `node_id` gives itself a UUID, which nobody calls it by. */
+/** Reports whether `id` is a UUID, which a server generates when its configuration has no `node_id`. */
 const isGeneratedNodeId = (id: string): boolean => /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id);
 
-/** With names as quorate.yaml takes them, each once, and in their order: the servers list who joined first. */
+/** Gives each node a unique name that is valid in quorate.yaml. Sorts by name, because servers list in join order. */
 function assignUniqueNames(nodes: readonly ClusterMember[]): readonly ClusterMember[] {
   const plain = nodes.map(({ name }) => sanitiseConfigName(name));
   const isOwn = (name: string): boolean => name !== '' && plain.filter((one) => one === name).length === 1;
@@ -84,8 +84,8 @@ function assignUniqueNames(nodes: readonly ClusterMember[]): readonly ClusterMem
 }
 
 /**
- * Names a server that has no usable name, so that an operator can find it: by its host, with the port where the host is
- * this machine (a tunnel) or is taken.
+ * Derives a recognisable name for a server that has no usable one: its host, plus the port if the host is this machine
+ * (a tunnel) or the name is taken.
  */
 export function derivePeerName(address: string, taken: ReadonlySet<string>): string {
   const host = extractAddressHost(address);
@@ -97,7 +97,7 @@ export function derivePeerName(address: string, taken: ReadonlySet<string>): str
   return name;
 }
 
-/** Text as the name of a peer or cluster in quorate.yaml; empty where nothing is left. */
+/** Converts text to a valid peer or cluster name for quorate.yaml. The result may be empty. */
 export function sanitiseConfigName(text: string): string {
   return text
     .replace(/[^A-Za-z0-9._-]+/g, '-')
@@ -105,17 +105,20 @@ export function sanitiseConfigName(text: string): string {
     .slice(0, 64);
 }
 
-/** The host of `host:port`, of `[address]:port`, or of an address with a scheme. */
+/** Returns the host of `host:port`, `[address]:port` or a URL. */
 export function extractAddressHost(address: string): string {
   return extractHostAndPort(address)
     .replace(/:\d+$/, '')
     .replace(/^\[(.*)\]$/, '$1');
 }
 
-/** `host:port` of an address with or without a scheme. */
+/** Returns the `host:port` of an address with or without a scheme. */
 export const extractHostAndPort = (address: string): string => address.replace(/^[a-z]+:\/\//, '').replace(/\/.*$/, '');
 
-/** Nothing for what is refused, or has no place on this storage. @throws QuorateError `sealed`. */
+/**
+ * Returns the response data, or `{}` if the request is denied or the storage lacks the endpoint.
+ * @throws QuorateError `sealed`.
+ */
 function readOptionalPayload(reply: VaultResponse): Readonly<Record<string, unknown>> {
   if (reply.status === 503)
     throw new QuorateError('sealed', 'the cluster was sealed while its members were being listed');

@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { PeerProbeResult } from './probe-peer.ts';
 import { derivePeerName, type ClusterMember } from './cluster-members.ts';
 
-/** How to reach one peer, as quorate.yaml says it. */
+/** A peer's connection settings, as written in quorate.yaml. */
 export interface PeerEndpoint {
   readonly 'address': string;
   readonly 'server-name'?: string | undefined;
@@ -20,9 +20,9 @@ export interface UnreachablePeer {
 
 interface PeerDiscoveryResult {
   readonly found: readonly LocatedPeer[];
-  /** Those that could not be reached where they say, or say nothing. */
+  /** Members that advertise no address, or are unreachable at the advertised one. */
   readonly lost: readonly UnreachablePeer[];
-  /** What was given, and is no peer's address. */
+  /** Supplied addresses at which no usable peer responds. */
   readonly refused: readonly { readonly address: string; readonly why: string }[];
 }
 
@@ -30,11 +30,11 @@ type ProbedEndpoint = PeerProbeResult & { readonly place: PeerEndpoint };
 type UsableEndpoint = Extract<ProbedEndpoint, { readonly usable: true }>;
 
 /**
- * Finds an address for every node that this machine can use: one that people gave, else the one that it advertises,
- * else the one through which the cluster was found. Each is asked.
- * @param given what quorate.yaml or the command line names; always kept where it answers.
- * @param seed what the environment names: often a load balancer's.
- * @throws QuorateError `preflight-failed` where it cannot be told whose address one is.
+ * Finds an address for every node that is reachable from this machine. Probes the supplied addresses first, then the
+ * advertised ones, then the one through which the cluster was found.
+ * @param given addresses from quorate.yaml or the command line; always kept if they respond.
+ * @param seed addresses from the environment, often a load balancer's.
+ * @throws QuorateError `preflight-failed` if an address cannot be attributed to one peer.
  */
 export async function locatePeers(
   nodes: readonly ClusterMember[],
@@ -89,7 +89,7 @@ function findProbedMember(
   );
 }
 
-/** Some clusters have every server advertise the load balancer. */
+/** Reports whether only this node advertises its address. In some clusters, all advertise the load balancer. */
 function hasUniqueAddress(
   nodes: readonly ClusterMember[],
   node: ClusterMember,
@@ -97,7 +97,7 @@ function hasUniqueAddress(
   return node.address !== undefined && nodes.filter(({ address }) => address === node.address).length === 1;
 }
 
-/** The same certificate at two addresses is the same server, where every server has one of its own. */
+/** Matches addresses to nodes by TLS certificate, which works if every server has a distinct one. */
 function matchByCertificate(
   unclear: UsableEndpoint[],
   advertised: ReadonlyMap<ClusterMember, ProbedEndpoint>,
@@ -125,7 +125,10 @@ function matchByCertificate(
   }
 }
 
-/** As many addresses as nodes are left: they belong together, though with several nobody knows which to which. */
+/**
+ * Pairs the remaining addresses with the remaining nodes if their counts are equal. With several, the true pairing is
+ * unknown, so names are derived from the addresses.
+ */
 function matchByElimination(
   open: readonly ClusterMember[],
   unclear: readonly UsableEndpoint[],
@@ -164,8 +167,8 @@ function explainUnreachable(
 }
 
 /**
- * Where a server that tells no address is likely to listen, to be proposed to people: at the host where its peers reach it,
- * as far from that port as the others'.
+ * Returns a function that suggests an API address for a server that advertises none: the host of its cluster address,
+ * with the same port offset as the other servers.
  */
 export function createPeerAddressGuesser(nodes: readonly ClusterMember[]): (node: ClusterMember) => string | undefined {
   const pattern = nodes.flatMap(({ address, clusterAddress }) => {

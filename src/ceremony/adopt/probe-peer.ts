@@ -5,24 +5,24 @@ import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { extractHostAndPort } from './cluster-members.ts';
 
-/** What was learnt by asking at one address. */
+/** The result of probing one address. */
 export type PeerProbeResult =
   | {
       readonly usable: true;
       readonly sealed: boolean;
       readonly leads: boolean;
-      /** Which server it is, where it says so itself: a standby of HashiCorp Vault and a sealed server do not. */
+      /** Identifies the server, if it reports the address. HashiCorp Vault standbys and sealed servers do not. */
       readonly clusterAddress?: string;
       readonly certificate?: string;
     }
   | { readonly usable: false; readonly why: string; readonly wrongName: boolean };
 
-/** So many connections show several servers behind one address. */
+/** The number of connections opened to detect several servers behind one address. */
 const LOAD_BALANCER_PROBE_COUNT = 4;
 
 /**
- * Whether one server of the cluster answers at the peer's address, and which. The token of `session` goes there only
- * once the server has named the cluster's id.
+ * Checks that exactly one server of the cluster responds at the peer's address, and identifies it. The token of
+ * `session` is sent only after the server has reported the cluster's ID.
  * @throws QuorateError `cancelled`.
  */
 export async function probePeerAddress(
@@ -58,7 +58,10 @@ export async function probePeerAddress(
   }
 }
 
-/** Every server answers this for itself, but HashiCorp Vault's standbys send to the leader (OpenBao 2.7.2, Vault 1.14.0). */
+/**
+ * Reads the server's cluster address. Every server answers for itself, except that HashiCorp Vault standbys redirect to
+ * the active node (OpenBao 2.7.2, Vault 1.14.0).
+ */
 async function fetchClusterAddress(peer: Peer, session: PeerSession, signal: AbortSignal): Promise<string | undefined> {
   const there = session.at(peer);
   try {

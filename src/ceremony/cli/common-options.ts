@@ -5,7 +5,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 
-/** The adapters that ceremonies use, from the context. */
+/** Builds the ceremony engine's dependencies from the command context. */
 export async function createCeremonyDependencies(context: CommandContext): Promise<CeremonyDependencies> {
   const openpgp = await context.openpgp();
   return {
@@ -16,7 +16,7 @@ export async function createCeremonyDependencies(context: CommandContext): Promi
   };
 }
 
-/** What records say of the program that wrote them. */
+/** Returns quorate's version and build hash, for ceremony records. */
 export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quorate']> {
   const { version, readBuildHash } = await import('../../core/package-info.ts');
   const build = readBuildHash();
@@ -33,7 +33,7 @@ export const acceptFailedCheckOptions = {
   },
 } as const;
 
-/** Where invitations and receipts lie, when custodians are not in the room. */
+/** The option that names the folder for remote custodians' invitations and receipts. */
 export const remoteExchangeFolderOption = {
   remote: {
     value: 'DIR',
@@ -42,7 +42,10 @@ export const remoteExchangeFolderOption = {
   },
 } as const;
 
-/** The findings that may fail. @throws QuorateError `usage` when no reason is given for them. */
+/**
+ * Maps each check code accepted with `--accept` to the reason.
+ * @throws QuorateError `usage` if no reason is given.
+ */
 export function parseAcceptedFailedChecks(values: {
   readonly accept?: readonly string[];
   readonly reason?: string;
@@ -62,7 +65,10 @@ interface Person {
   readonly pgp?: { readonly file: string; readonly fingerprint: string };
 }
 
-/** Somebody who is named by a flag, as a script names them. @throws QuorateError `usage`, `key-unusable`. */
+/**
+ * Parses a NAME=KEYFILE option into a person entry for a script.
+ * @throws QuorateError `usage`, `key-unusable`.
+ */
 export async function parseNameAndKeyFileOption(
   context: CommandContext,
   flag: string,

@@ -14,7 +14,7 @@ const MAX_PASSPHRASE_TRIES = 3;
 
 /** A custodian's keys: the identity from `custodian init`, and gpg for messages to any other key. */
 export interface CustodianKeys {
-  /** From `custodian init`; undefined when this machine has none. Reading it asks nothing. */
+  /** The identity from `custodian init`, or undefined if this machine has none. Available without a prompt. */
   readonly identity: { readonly name: string; readonly pgp: string; readonly ssh: string } | undefined;
   /** True while `unlock` would show quorate's own passphrase prompt: false for age, and once unlocked. */
   needsPassphrase(): boolean;
@@ -24,13 +24,13 @@ export interface CustodianKeys {
    * @throws QuorateError `key-unusable`, `terminal-needed`, `cancelled`, `program-missing` (age).
    */
   unlock(question?: string): Promise<void>;
-  /** Whether the message is encrypted to the identity. Asks nothing. */
+  /** Reports whether the message is encrypted to the identity. Never prompts. */
   isRecipient(message: Uint8Array): Promise<boolean>;
   /** Decrypts with the identity if the message is encrypted to it, else with gpg. The caller wipes the result. */
   decrypt(message: Uint8Array): Promise<Secret>;
   /** Creates an armoured SSH signature with the identity, as `ssh-keygen -Y sign` does. */
   sign(namespace: string, bytes: Uint8Array): Promise<Uint8Array>;
-  /** Wipes the unlocked key. The end of the command does so too. */
+  /** Wipes the unlocked key. Also runs when the command exits. */
   close(): void;
 }
 
@@ -43,7 +43,10 @@ interface KeyOptions extends PassphraseOptionValues {
   readonly 'quietsTerminal'?: boolean;
 }
 
-/** @throws QuorateError as `loadCustodianIdentity`. */
+/**
+ * Loads this machine's custodian identity, if any, still locked.
+ * @throws QuorateError as `loadCustodianIdentity`.
+ */
 export async function openCustodianKeys(context: CommandContext, options: KeyOptions = {}): Promise<CustodianKeys> {
   const identity = await loadCustodianIdentity(resolveCustodianHome(context.env));
   let unlocked: UnlockedCustodianKey | undefined;
@@ -102,14 +105,14 @@ export async function openCustodianKeys(context: CommandContext, options: KeyOpt
   };
 }
 
-/** OpenPGP.js is large, and a custodian who uses gpg does not need it. */
+/** Loads OpenPGP.js lazily: it is large, and a custodian who uses gpg does not need it. */
 const loadKeyCode = () => import('../../core/openpgp/custodian-key.ts');
 
 async function isForIdentity(message: Uint8Array, identity: CustodianIdentity): Promise<boolean> {
   return (await loadKeyCode()).isEncryptedTo(message, await readFileWithLimit(identity.publicKeyFile));
 }
 
-/** Lets another program ask at the terminal. */
+/** Restores terminal echo during `work`, so that another program can prompt. */
 async function lendTerminal<T>(context: CommandContext, options: KeyOptions, work: () => Promise<T>): Promise<T> {
   if (options.quietsTerminal === false) return work();
   context.prompts.quiet(false);

@@ -4,7 +4,7 @@ import { toShellExitStatus } from '../../core/programs/child-job.ts';
 import type { RestartCommand } from '../people/participant-prompts.ts';
 
 const RESTART_COMMAND_TIMEOUT_MS = 30 * 60_000;
-/** Standard input may hold shares, and standard output belongs to the result. ssh and sudo ask at /dev/tty. */
+/** Standard input may hold shares, and standard output is reserved for the result. ssh and sudo prompt on /dev/tty. */
 const REDIRECTIONS = 'exec </dev/null >&2';
 
 /**

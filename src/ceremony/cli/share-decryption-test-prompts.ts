@@ -8,22 +8,22 @@ import type { Secret } from '../../core/secret.ts';
 import type { IssuedShare, ShareDecryptionConfirmation } from '../people/participant-prompts.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
 
-/** Errors that asking again does not fix. */
+/** Error codes for which prompting again does not help. */
 const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
-/** As `custodian decrypt --proof` prints it. */
+/** The start of the line that `custodian decrypt --proof` prints. */
 const PROOF_START = '{"proof":"share",';
 
 const NEXT_STEP = 'After decrypting their new shares, a threshold of custodians must submit them at this terminal.';
 const REMOTE_ADVICE =
-  'If too few custodians have their private key here, choose "stop" to continue with all of them on their own machines.';
+  'If too few custodians have their private key here, choose "stop" and resume the ceremony with --remote: all custodians then use their own machines.';
 const NO_REMOTE_ADVICE =
   'Each custodian needs their OpenPGP key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
-  'Submitting from their own machines requires an SSH key for every custodian in the ceremony script.';
+  'Custodians can submit shares from their own machines only if the ceremony script has an SSH key for every custodian.';
 
-/** The proofs of custodians at the administrator's terminal. */
+/** Prompts at the administrator's terminal with which custodians prove that they can decrypt their new shares. */
 export interface ShareDecryptionTestPrompts {
   prove(issued: IssuedShare): Promise<ShareDecryptionConfirmation>;
-  /** Advises holders who proved their share elsewhere, when they are among those asked to give it here. */
+  /** Prints advice if any of `holders`, now asked to submit here, decrypted their share on another machine. */
   adviseAbsent(holders: readonly string[]): void;
 }
 
@@ -67,7 +67,7 @@ export function createShareDecryptionTestPrompts(
       line,
       issued,
     );
-    return { x, salt, sha256, how: "proof from the custodian's own machine" };
+    return { x, salt, sha256, how: "proof of decryption from the custodian's own machine" };
   }
 
   async function chooseWay(issued: IssuedShare): Promise<'here' | 'elsewhere'> {
@@ -88,9 +88,13 @@ export function createShareDecryptionTestPrompts(
       ],
     );
     if (way !== 'stop') return way;
-    throw new QuorateError('ceremony-interrupted', 'stopped, to continue with remote custodians', {
-      hint: 'Resume the ceremony with the --remote command shown above. The proofs of decryption received so far are kept.',
-    });
+    throw new QuorateError(
+      'ceremony-interrupted',
+      'the ceremony was stopped so that it can be resumed with remote custodians',
+      {
+        hint: 'Resume the ceremony with the --remote command shown above. The proofs of decryption received so far are kept.',
+      },
+    );
   }
 
   return {

@@ -3,12 +3,12 @@ import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { formatCount, formatTable, wrapLines } from '../../core/text-layout.ts';
 
 const TABLE_WIDTH_COLUMNS = 80;
-/** A longer word than this is a reason, and goes below the table. */
+/** A longer status is treated as a reason and printed below the table. */
 const MAX_STATUS_CHARACTERS = 14;
 
 /**
- * Where every peer stands, side by side as long as that fits a terminal of 80 columns, else one below the other.
- * Reasons why a peer gets no shares go below the table.
+ * Formats each peer's progress: in columns if that fits 80 characters, else one peer per row. Reasons why a peer gets
+ * no shares go below the table.
  */
 export function formatShareProgressTable(peers: SharePromptDetails['peers'], label = 'shares'): string[] {
   const isReason = (status: string): boolean => status.length > MAX_STATUS_CHARACTERS;
@@ -27,7 +27,7 @@ export function formatShareProgressTable(peers: SharePromptDetails['peers'], lab
   ];
 }
 
-/** What the ceremony is about, in one line: `prod-eu   3 peers   threshold 3 of 5`. */
+/** Formats the heading of the share prompts: `prod-eu   3 peers   threshold 3 of 5`. */
 export function formatClusterAndThresholdHeading({ cluster, peers, needed, shares }: SharePromptDetails): string {
   const count = peers.length === 0 ? [] : [formatCount(peers.length, 'peer', 'peers')];
   return [cluster, ...count, `threshold ${needed}${shares === undefined ? '' : ` of ${shares}`}`].join('   ');

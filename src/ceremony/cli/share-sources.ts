@@ -10,7 +10,7 @@ import type { ExternalPrograms } from '../../core/programs/external-programs.ts'
 import { Secret } from '../../core/secret.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 
-/** Where a share comes from, when nobody types it. */
+/** A non-interactive source of a share. */
 export type ShareSource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'descriptor'; readonly descriptor: number };
@@ -24,10 +24,13 @@ export const shareInputOptions = {
   'share-fd': { value: 'N', repeat: true, description: 'read a share from a file descriptor; 0 is standard input' },
 } as const;
 
-/** A binary PGP message can end with any byte; in text, blanks do not count. */
+/** Reads without trimming: a binary PGP message can end with any byte, and whitespace in text is ignored anyway. */
 const RAW_BYTES = { form: 'bytes' } as const;
 
-/** The sources that the options name, in the order: files, descriptors. @throws QuorateError `usage`. */
+/**
+ * Returns the sources that the options name, files before descriptors.
+ * @throws QuorateError `usage`.
+ */
 export function parseShareSources(values: {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
@@ -42,9 +45,9 @@ export function parseShareSources(values: {
 }
 
 /**
- * Reads a share; an issued PGP message is decrypted by the user's gpg, in memory. The caller wipes it.
- * @throws QuorateError `file-missing`, `file-mode` (a share in clear that others can read), `file-invalid`,
- *   `share-undecryptable`, `program-missing` (gpg).
+ * Reads a share. A PGP message is decrypted in memory by the user's gpg. The caller wipes the result.
+ * @throws QuorateError `file-missing`, `file-mode` (a plaintext share that others can read), `file-invalid`,
+ * `share-undecryptable`, `program-missing` (gpg).
  */
 export async function readShareSource(
   { cwd }: Pick<CommandContext, 'cwd'>,
@@ -58,7 +61,7 @@ export async function readShareSource(
   const { path, number } = parseSharePath(resolve(cwd, source.path));
   const given = await readSecretFile(path, RAW_BYTES).catch(async (error: unknown) => {
     if (!isQuorateError(error, 'file-mode')) throw error;
-    // A message that only its custodian can read may lie anywhere.
+    // An encrypted share may have any file mode: only its custodian can decrypt it.
     const bytes = await readFileWithLimit(path, 64 << 10);
     try {
       if (gpg.isMessage(bytes)) return new Secret(bytes);
@@ -76,7 +79,7 @@ export async function readShareSource(
   }
 }
 
-/** Takes over `text`, and gives back what is in it where it is a PGP message. */
+/** Takes ownership of `text`. Returns its plaintext if it is a PGP message, else `text` itself. */
 async function decryptIfPgp(text: Secret, gpg: ExternalPrograms['gpg'], options: GpgOptions): Promise<Secret> {
   if (!text.expose((bytes) => gpg.isMessage(bytes))) return text;
   try {
@@ -86,15 +89,15 @@ async function decryptIfPgp(text: Secret, gpg: ExternalPrograms['gpg'], options:
   }
 }
 
-/** `init.json#2` is the second share in init.json, unless there is a file of that very name. */
+/** Parses `init.json#2` as the second share in init.json, unless a file has that exact name. */
 function parseSharePath(path: string): { readonly path: string; readonly number?: number } {
   const [, file, number] = /^(.+)#([1-9]\d{0,2})$/.exec(path) ?? [];
   return file === undefined || existsSync(path) ? { path } : { path: file, number: Number(number) };
 }
 
 /**
- * Reads a share from the file that somebody named at a prompt. Who pastes the share itself there meant to give it: it was
- * hidden, and is taken. @throws QuorateError as `readShareSource`; a file that is not there is not called by its name.
+ * Reads a share from a path typed at a prompt. A share pasted there instead is accepted, since the input was hidden.
+ * @throws QuorateError as `readShareSource`; the error for a missing file omits the path.
  */
 export async function readShareFromPromptedPath(
   context: Pick<CommandContext, 'cwd'>,
@@ -112,9 +115,8 @@ export async function readShareFromPromptedPath(
 }
 
 /**
- * What people type between questions is neither shown nor kept from now on: whoever pastes a share before they are asked
- * must not see it on the screen. The gpg that is returned may ask at this terminal meanwhile, after a line that names
- * the key and its use.
+ * Hides and discards input typed between prompts from now on, so that a share pasted too early never appears on screen.
+ * The returned gpg may still prompt at this terminal, after a line that names the key and its use.
  */
 export function disableTerminalEchoExceptForGpg(
   context: Pick<CommandContext, 'prompts' | 'output'>,

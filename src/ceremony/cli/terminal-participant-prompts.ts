@@ -22,20 +22,20 @@ import {
 
 interface TerminalParticipantsOptions {
   readonly roster?: Roster;
-  /** Shares that were named on the command line; they are given before anybody is asked. */
+  /** Shares named on the command line. They are submitted before any prompt. */
   readonly sources?: readonly ShareSource[];
-  /** Other GnuPG homes than the user's own, by whose they are (a rehearsal's custodians). */
+  /** GnuPG home folders by custodian name, used instead of the user's own in a rehearsal. */
   readonly homes?: ReadonlyMap<string, string>;
-  /** With `sources` and no terminal: what to do about an attempt that somebody else has started. */
+  /** Discards, without prompting, the shares of an attempt that another client has started. */
   readonly reset?: boolean;
 }
 
 const DONE = { answers: ['yes', 'ok', 'done'] };
 const STOP = Symbol('stop');
-/** Not `undefined`, which the list would take for the choice to start on. */
+/** A symbol, because the list prompt would treat `undefined` as its initial choice. */
 const OTHER_CUSTODIAN = Symbol('somebody else');
 
-/** The people at this terminal; where there is none, the shares that were named, and nobody to ask. */
+/** Creates the prompts for participants at this terminal. Without a terminal, supplies only the shares in `sources`. */
 export function createTerminalParticipantPrompts(
   context: CommandContext,
   programs: ExternalPrograms,
@@ -98,7 +98,7 @@ export function createTerminalParticipantPrompts(
     }
   }
 
-  /** With a roster the custodian says who they are, so that a mixed-up card is called by its owner's name. */
+  /** Asks which custodian submits next, so that a mixed-up share card can be reported with its owner's name. */
   async function askWho(request: SharePromptDetails, number: string): Promise<string | undefined | typeof STOP> {
     const holders = request.holders ??
       options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
@@ -113,7 +113,7 @@ export function createTerminalParticipantPrompts(
     return chosen === OTHER_CUSTODIAN ? undefined : chosen;
   }
 
-  /** A lab's init issues in plaintext; everything else is for gpg. */
+  /** Decrypts a message with gpg. Plaintext, which a lab's init issues, is returned unchanged. */
   async function open(message: Uint8Array, use: PassphrasePromptDetails, who?: string): Promise<Secret> {
     return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
   }
@@ -134,7 +134,7 @@ export function createTerminalParticipantPrompts(
     },
 
     refused(error) {
-      // At a terminal the custodian tries again; an unattended run must not go on as if nothing were wrong.
+      // At a terminal the custodian can retry. An unattended run must fail.
       if (!prompts.interactive) return Promise.reject(error);
       showRecoverableError(context, error);
       return Promise.resolve();
@@ -173,7 +173,7 @@ export function createTerminalParticipantPrompts(
       for (const line of wrapLines(say)) output.say(output.paint.strong(line));
       const answers: Record<string, string> = {};
       for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: fitsRecord });
-      // Whoever types a word here has something to say, which would be lost.
+      // Reject other text: it would look like a note for the record, but be lost.
       const check = (text: string): true | string =>
         /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) ||
         'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
@@ -201,7 +201,7 @@ export function createTerminalParticipantPrompts(
   };
 }
 
-/** Cancel in pinentry's dialog returns to the question; only Ctrl-C stops the ceremony. */
+/** Wraps gpg so that Cancel in pinentry's dialog returns to the prompt. Only Ctrl-C stops the ceremony. */
 function makeCancelRetryable(
   { prompts, signal }: CommandContext,
   gpg: ExternalPrograms['gpg'],
@@ -216,7 +216,7 @@ function makeCancelRetryable(
   };
 }
 
-/** The record takes no longer lines. */
+/** Checks an answer against the record's length limit. */
 const fitsRecord = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
 
 /** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */

@@ -36,7 +36,7 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
-/** `quorate adopt`: a cluster that lives already gets what ceremonies need, and quorate.yaml describes it. */
+/** `quorate adopt`: sets up an existing cluster for ceremonies and describes it in quorate.yaml. */
 export const command = defineCommand({
   options: {
     'address': {
@@ -72,7 +72,7 @@ export const command = defineCommand({
       command: 'quorate adopt --remote-custodians yes',
       text: 'lets remote custodians get tickets (temporary Vault tokens)',
     },
-    { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 if anything is missing' },
+    { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 if the ceremony setup is incomplete' },
   ],
   async run(context, values) {
     const { output } = context;
@@ -212,7 +212,7 @@ async function chooseName({ prompts }: CommandContext, likely: string, silent: b
   });
 }
 
-/** Shows what quorate.yaml is to say, and writes it once that was agreed. */
+/** Shows the changes to quorate.yaml and writes them after confirmation. */
 async function confirmAndWriteConfig(
   context: CommandContext,
   configFile: string,
@@ -235,7 +235,7 @@ async function confirmAndWriteConfig(
   return state;
 }
 
-/** @returns how many things are to be changed. */
+/** Prints the planned changes and returns their number. */
 function showChanges(
   context: CommandContext,
   { changes }: ClusterSetupPlan,
@@ -262,7 +262,7 @@ async function renderDrillScript(cluster: string): Promise<string> {
   return renderYaml({ ceremony: 'drill', title: `Share drill of ${cluster}`, cluster });
 }
 
-/** What would stop a drill now, found with the login that ceremonies use. */
+/** Runs a drill's preflight checks with the ceremony credentials and returns the failures. */
 async function runDrillPreflight(context: CommandContext, cluster: string): Promise<readonly PreflightFinding[]> {
   const [{ loadCeremonyScript }, { runLivePreflight }] = await Promise.all([
     import('../engine/load-ceremony-script.ts'),
@@ -273,7 +273,7 @@ async function runDrillPreflight(context: CommandContext, cluster: string): Prom
   return findings.filter(isErrorFinding);
 }
 
-/** Until a drill has proved a share, the roster holds no more than a claim on it. */
+/** Offers a drill if the roster has shares that are only claimed, not yet verified by the cluster. */
 async function offerDrill(context: CommandContext, cluster: ConnectedCluster, silent: boolean): Promise<void> {
   const { prompts, output } = context;
   if (silent || !prompts.interactive || output.format !== 'table') return;

@@ -8,14 +8,17 @@ import type { OptionValues } from '../../cli/command.ts';
 import { loadRosters, formatClusterOrNamespaceName } from './ceremony/resolve-cluster-or-namespace.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 
-/** The options of short commands that run a ceremony on the whole cluster, without and with custodians. */
+/** Options of the shorthand commands that run a ceremony. The next set adds options for submitting shares. */
 export const ceremonyOptions = {
   cluster: clusterOptions.cluster,
   address: clusterOptions.address,
   ca: clusterOptions.ca,
   pin: clusterOptions.pin,
   ...namespaceOption,
-  as: { value: 'NAME', description: 'your name, so that you can sign the ceremony record; not with a ceremony script' },
+  as: {
+    value: 'NAME',
+    description: 'your name, so that you can sign the ceremony record; cannot be combined with a script file',
+  },
   records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
   ...acceptFailedCheckOptions,
 } as const;
@@ -27,15 +30,16 @@ export const ceremonyWithShareInputOptions = {
 } as const;
 
 const { namespace: _, ...withoutNamespace } = ceremonyWithShareInputOptions;
-/** For ceremonies that concern the servers, and so all namespaces. */
+/** Options for ceremonies that affect whole servers, and therefore take no namespace. */
 export const clusterWideCeremonyOptions = withoutNamespace;
 
 type Values = OptionValues<typeof ceremonyWithShareInputOptions>;
 
 /**
- * Runs a reviewed script to its end, or the one that `flags` make for the cluster that is meant, which is then kept in the
- * record.
- * @throws QuorateError `usage` when the script is for another cluster, or names people beside `--as`; whatever the ceremony throws.
+ * Runs a reviewed script to completion. Without a file, generates a script from `flags` for the selected cluster and
+ * keeps it in the record.
+ * @throws QuorateError `usage` if the script is of another kind or for another cluster, or is combined with `--as`; any
+ * error of the ceremony.
  */
 export async function runCeremonyCommand(
   context: CommandContext,

@@ -1,7 +1,7 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
-/** `quorate drill`: proves that custodians can open the cluster, and changes nothing. */
+/** `quorate drill`: tests the custodians' shares on the cluster, and changes nothing. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed drill script' }],
   options: ceremonyWithShareInputOptions,

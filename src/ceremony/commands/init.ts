@@ -31,7 +31,7 @@ const options = {
 
 type Values = OptionValues<typeof options>;
 
-/** `quorate init`: the init ceremony from a script, or from flags that make one. */
+/** `quorate init`: runs the init ceremony from a script file, or from a script generated from the options. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a reviewed init script (default: generated from the options)' },
@@ -93,7 +93,7 @@ export const command = defineCommand({
   },
 });
 
-/** The script that flags stand for: the shipped one's writes and login, with these people. */
+/** Generates an init script from the options, with the template's first writes and ceremony credentials. */
 async function buildScriptFromOptions(
   context: CommandContext,
   flags: Values,
@@ -114,7 +114,7 @@ async function buildScriptFromOptions(
     import('../../core/files/ceremony-templates.ts'),
     import('../../config/config.ts'),
   ]);
-  // By its name, lest the bundle hold the whole package for every command that reads a document.
+  // Destructure the import, or the bundle would include all of valibot for every command that reads a document.
   const { looseObject } = await import('valibot');
   const config = await context.config();
   const cluster = config === undefined ? 'server' : chooseCluster(config, flags.cluster).name;
@@ -140,7 +140,7 @@ async function buildScriptFromOptions(
     administrator === undefined
       ? undefined
       : await parseNameAndKeyFileOption(context, administrator, { keyless: plain });
-  // Tickets are encrypted to the custodians' keys, so a lab without keys is not asked.
+  // Tickets are encrypted to the custodians' keys, so skip the question for a lab without keys.
   const isRemote = await askWhetherCustodiansAreRemote(context, flags['remote-custodians'], !plain);
   if (isRemote === true) {
     context.output.warn(

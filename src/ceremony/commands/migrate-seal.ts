@@ -4,7 +4,7 @@ import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
-/** `quorate migrate-seal`: another seal, peer by peer. */
+/** `quorate migrate-seal`: migrates the cluster to another seal, one peer at a time. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script; otherwise use --from and --to' },

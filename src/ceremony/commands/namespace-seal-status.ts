@@ -2,15 +2,15 @@ import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 
-/** What every peer says of one namespace's seal. */
+/** One namespace's seal status on every peer. */
 interface NamespaceSealStatuses {
   readonly namespace: string;
   readonly surveys: readonly PeerStatus[];
 }
 
 /**
- * Asks every peer for the seals of these namespaces, with a login, which that takes. Where there is none, or it may not,
- * the peers count as unreachable, with the reason.
+ * Fetches the seal status of these namespaces from every peer. This requires a token: if it is missing or denied, the
+ * peers are reported as unreachable, with the reason.
  */
 export async function fetchNamespaceSealStatuses(
   context: CommandContext,
@@ -27,7 +27,7 @@ export async function fetchNamespaceSealStatuses(
     }
     return found;
   } finally {
-    // What is left of it ends by itself; the command has said what it has to.
+    // A token that cannot be revoked is not reported: it will expire.
     await held.end();
   }
 }

@@ -6,7 +6,13 @@ import { runCeremonyCommand, clusterWideCeremonyOptions } from './ceremony-comma
 
 /** `quorate recover`: restores a sealed cluster from a snapshot after a failed rotation. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed recover script; otherwise use --record' }],
+  arguments: [
+    {
+      name: 'SCRIPT',
+      optional: true,
+      description: 'a reviewed ceremony script for the recovery; without one, give --record',
+    },
+  ],
   options: {
     record: { value: 'FOLDER', description: 'the ceremony folder of the failed rotation' },
     snapshot: { value: 'FILE', description: 'the snapshot saved before the rotation, if it was moved' },

@@ -9,7 +9,7 @@ export const remoteCustodiansOption = {
   },
 } as const;
 
-/** Returns the option's answer, else the answer at the terminal; undefined if there is neither. */
+/** Returns the option's value, else the answer to a prompt, else undefined. */
 export async function askWhetherCustodiansAreRemote(
   { prompts }: Pick<CommandContext, 'prompts'>,
   option: string | undefined,

@@ -27,7 +27,7 @@ export const command = defineCommand({
     'share-file': {
       ...shareInputOptions['share-file'],
       description:
-        "a custodian's encrypted part of the passphrase that decrypts the backup, from the pieces folder; repeat for each",
+        "a file in the backup's pieces folder, with one custodian's encrypted part of the backup passphrase; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
     ...remoteExchangeFolderOption,
@@ -38,11 +38,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
-      text: 'on the MPC node: restore its share, with the backup custodians at the terminal',
+      text: "on the MPC node: restore its share; the custodians of the backup's passphrase are at the terminal",
     },
     {
       command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
-      text: "a yearly restore test of an MPC node's backup, with remote custodians; nothing is stored",
+      text: "a yearly restore test of an MPC node's backup; remote custodians use the folder handover, and nothing is stored",
     },
   ],
   async run(context, values, [wallet = '']) {
@@ -60,7 +60,7 @@ export const command = defineCommand({
       'backup': resolve(context.cwd, values.backup),
       'go-back': values['go-back'],
       'trial': values.trial,
-      // A namespace from the environment is that of the node's store, and not one with a seal.
+      // A namespace from the environment is that of the MPC node's KV store, not a sealable namespace.
       'namespace': undefined,
     };
     return runCeremonyCommand(

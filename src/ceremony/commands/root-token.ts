@@ -4,7 +4,9 @@ import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
-/** `quorate root-token`: a root token by quorum for one plan, revoked however it ends. */
+/**
+ * `quorate root-token`: generates a root token from a quorum of shares, runs one plan, and always revokes the token.
+ */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {

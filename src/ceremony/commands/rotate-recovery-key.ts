@@ -1,10 +1,10 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runRotationCommand, rotationOptions } from './rotation-flags.ts';
 
-// The seals of namespaces are opened by shares.
+// Namespace seals use unseal shares, so they have no recovery key.
 const { namespace: _, ...options } = rotationOptions;
 
-/** `quorate rotate-recovery-key`: new recovery shares of a cluster that unseals itself. */
+/** `quorate rotate-recovery-key`: issues new recovery shares for an auto-unseal cluster. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script (default: generated from the options)' },

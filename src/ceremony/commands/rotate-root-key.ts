@@ -1,7 +1,7 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runRotationCommand, rotationOptions } from './rotation-flags.ts';
 
-/** `quorate rotate-root-key`: new unseal shares, verified before they take effect. */
+/** `quorate rotate-root-key`: issues new unseal shares, which are verified before they take effect. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script (default: generated from the options)' },

@@ -17,7 +17,10 @@ export const rotationOptions = {
 
 type Values = OptionValues<typeof rotationOptions> & { readonly 'auto-unseal'?: boolean };
 
-/** Runs a rotation from a reviewed script, or from flags that make one. @throws QuorateError `usage`. */
+/**
+ * Runs a rotation from a reviewed script, or from one generated from the options.
+ * @throws QuorateError `usage`.
+ */
 export async function runRotationCommand(
   context: CommandContext,
   verb: 'rotate-root-key' | 'rotate-recovery-key',

@@ -1,7 +1,7 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
-/** `quorate seal`: every peer, once an unseal quorum is seen to be at hand. */
+/** `quorate seal`: checks that a quorum of shares is available to unseal again, then seals every peer. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed seal script' }],
   options: {
@@ -18,7 +18,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate seal --accept idle --reason "intruder on peer 3"',
-      text: 'seals even if a key operation is in progress, or a peer is unreachable',
+      text: 'overrides the check named "idle": seals even if a key operation is in progress, or a peer is unreachable',
     },
   ],
   run: (context, values, [file]) =>

@@ -16,7 +16,7 @@ import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 
-/** `quorate status`: what every peer says of itself, and of the namespaces in quorate.yaml; 3 while any is sealed. */
+/** `quorate status`: shows the state of every peer and of the namespaces in quorate.yaml. Exits 3 if any is sealed. */
 export const command = defineCommand({
   options: { ...clusterOptions, ...namespaceOption },
   examples: [
@@ -82,7 +82,10 @@ export const command = defineCommand({
   },
 });
 
-/** A file that is not there, say, is no state of a server's. @throws QuorateError what all peers have in common. */
+/**
+ * Keeps a local error, such as a missing file, from being shown as a server state.
+ * @throws QuorateError the usage error, if all peers failed with the same one.
+ */
 function assertNoUsageError(surveys: readonly PeerStatus[]): void {
   const [first] = surveys;
   const fault = first?.fault;
@@ -91,7 +94,7 @@ function assertNoUsageError(surveys: readonly PeerStatus[]): void {
   throw new QuorateError(fault.code, fault.message, omitUndefined({ hint: fault.hint }));
 }
 
-/** Why peers gave no answer, and what to do: equal advice once. */
+/** Formats the errors of unresponsive peers, followed by each distinct hint once. */
 function formatPeerErrors(surveys: readonly PeerStatus[]): string[] {
   const faults = surveys.flatMap(({ peer, fault }) => (fault === undefined ? [] : [{ peer, fault }]));
   if (faults.length === 0) return [];

@@ -27,7 +27,7 @@ function formatPeerStates(peers: readonly PeerStateRow[], label: string): readon
   return ['', ...formatShareProgressTable(rows, label)];
 }
 
-/** `quorate unseal`: every share to every sealed peer, checked before it is sent. */
+/** `quorate unseal`: checks each share, then submits it to every sealed peer. */
 export const command = defineCommand({
   options: {
     ...clusterOptions,
@@ -76,7 +76,7 @@ export const command = defineCommand({
       state: survey.state,
       detail: describePeerState(survey),
     });
-    // A server that is named by the address of a peer in quorate.yaml is unsealed under that cluster's roster.
+    // A server selected by an address that quorate.yaml lists is unsealed with that cluster's roster.
     const name = (await findConfiguredClusterNameByAddress(context, cluster, undefined)) ?? cluster.name;
     const text = renderYaml({
       'ceremony': 'unseal',
@@ -104,11 +104,11 @@ export const command = defineCommand({
       left = { why: error.message, next: error.hint ?? '' };
     }
     const { signal } = context;
-    // Of a part of a cluster, nobody knows whether enough peers are unsealed for an election.
+    // With only some peers selected, it is unknown whether enough are unsealed for an election.
     const isWhole = cluster.config?.peers.length === cluster.peers.length;
     if (isWhole && left === undefined && cluster.namespace === undefined) {
       const run = { cluster: { name: cluster.name, peers: cluster.peers }, signal };
-      // The unseal is complete. The table below shows a peer that fails now.
+      // Ignore errors: the unseal is complete, and the table below shows any peer that fails now.
       await context.output.progress('waiting for an active node', () =>
         waitForActivePeer(run, hasUnsealedStandby).catch(rethrowUnexpected),
       );
@@ -129,7 +129,7 @@ export const command = defineCommand({
       cluster.namespace === undefined
         ? `${open} of ${peers.length} peers unsealed.`
         : `${cluster.namespace}: ${all.every(isPeerUnsealed) ? 'unsealed' : 'sealed'}.`;
-    // Whatever this has opened may have gone down again meanwhile.
+    // A peer that was just unsealed may have gone down again.
     left ??= all.every(isPeerUnsealed)
       ? undefined
       : {

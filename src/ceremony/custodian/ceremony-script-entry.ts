@@ -1,13 +1,16 @@
 import { renderYaml } from '../../core/documents/yaml.ts';
 
-/** A custodian as a ceremony's script names one. */
+/** A custodian's entry in a ceremony script. */
 export interface CeremonyScriptCustodianEntry {
   readonly name: string;
   readonly pgp: { readonly file: string; readonly fingerprint: string };
   readonly ssh: { readonly fingerprint: string };
 }
 
-/** @param fileName the public file's name; the administrator keeps it in keys/, beside the script. */
+/**
+ * Builds a custodian's script entry.
+ * @param fileName the public key's file name; the administrator keeps it in keys/, beside the script.
+ */
 export function createCeremonyScriptCustodianEntry(
   { name, pgp, ssh }: { readonly name: string; readonly pgp: string; readonly ssh: string },
   fileName: string,
@@ -15,7 +18,7 @@ export function createCeremonyScriptCustodianEntry(
   return { name, pgp: { file: `keys/${fileName}`, fingerprint: formatPgpFingerprint(pgp) }, ssh: { fingerprint: ssh } };
 }
 
-/** Renders an entry, indented as the list `custodians:` is in the scripts of `ceremony new`. */
+/** Renders an entry with the indentation of the `custodians:` list in the scripts from `ceremony new`. */
 export function renderCeremonyScriptCustodianEntry(entry: CeremonyScriptCustodianEntry): readonly string[] {
   const lines = renderYaml({ custodians: [entry] })
     .trimEnd()
@@ -23,7 +26,7 @@ export function renderCeremonyScriptCustodianEntry(entry: CeremonyScriptCustodia
   return lines.slice(lines.indexOf('custodians:') + 1);
 }
 
-/** `1F2E 77AB ...  ...`: groups of four, a wider gap in the middle, as people read it aloud. */
+/** Formats a fingerprint for reading aloud, in groups of four with a wider gap in the middle: `1F2E 77AB ...  ...`. */
 export function formatPgpFingerprint(fingerprint: string): string {
   const groups = fingerprint.match(/.{1,4}/g) ?? [];
   const half = groups.length / 2;

@@ -4,7 +4,7 @@ import { matchesRosterEntry } from './share-store.ts';
 
 export interface StoredShareSelector {
   readonly cluster?: string | undefined;
-  /** Without it, and without an ID, the live share is meant. */
+  /** If neither `generation` nor `id` is set, the live share is selected. */
   readonly generation?: number | undefined;
   readonly id?: string | undefined;
 }
@@ -12,8 +12,8 @@ export interface StoredShareSelector {
 const LIST_HINT = '`quorate custodian shares` lists your shares and their IDs.';
 
 /**
- * Picks one stored share, and never guesses between two.
- * @throws QuorateError `share-not-stored`; `usage` when the choice fits several.
+ * Selects exactly one stored share.
+ * @throws QuorateError `share-not-stored`; `usage` if several different shares match.
  */
 export function selectStoredShare(
   { shares, damaged }: ShareInventory,

@@ -19,7 +19,7 @@ const descriptionSchema = v.object({
   'pgp': v.pipe(v.string(), v.regex(/^[0-9A-F]{40}$/)),
   'ssh': v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/)),
   'protection': v.picklist(['passphrase', 'age']),
-  /** Absolute paths of the files that `age --identity` is given. */
+  /** Absolute paths of the files passed to `age --identity`. */
   'age-identities': v.optional(v.pipe(v.array(v.string()), v.readonly())),
 });
 
@@ -31,7 +31,10 @@ export interface CustodianIdentity extends IdentityDescription {
   readonly secretKeyFile: string;
 }
 
-/** @returns undefined when there is none. @throws QuorateError `document-invalid`, `file-missing`, `file-invalid`. */
+/**
+ * Loads this machine's custodian identity, or returns undefined if there is none.
+ * @throws QuorateError `document-invalid`, `file-missing`, `file-invalid`.
+ */
 export async function loadCustodianIdentity(home: string): Promise<CustodianIdentity | undefined> {
   const folder = join(home, FOLDER);
   if (!existsSync(folder)) return undefined;
@@ -39,7 +42,7 @@ export async function loadCustodianIdentity(home: string): Promise<CustodianIden
   return withFiles(folder, parseYamlDocument(await readTextFile(file), descriptionSchema, { file }));
 }
 
-/** @throws QuorateError `file-exists`. */
+/** @throws QuorateError `file-exists` if `home` already has an identity. */
 export function assertNoCustodianIdentity(home: string): void {
   if (!existsSync(join(home, FOLDER))) return;
   throw new QuorateError('file-exists', `there is already a custodian key in ${home}`, {
@@ -48,7 +51,7 @@ export function assertNoCustodianIdentity(home: string): void {
 }
 
 /**
- * Stores an identity completely or not at all. `keys.secretKey` is already encrypted.
+ * Stores an identity atomically. `keys.secretKey` is already encrypted.
  * @throws QuorateError `file-exists`, `file-invalid`.
  */
 export async function saveCustodianIdentity(

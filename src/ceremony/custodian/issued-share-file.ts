@@ -5,17 +5,19 @@ import { listIssuedShareSets } from '../record/issued-shares.ts';
 import { sha256 } from '../record/line-format.ts';
 import { readRecord } from '../record/read.ts';
 
-/** Facts about an issued share, from the record in whose folder its file is. */
+/** Details of an issued share, from the record of the ceremony folder that contains its file. */
 export interface IssuedShareFileInfo {
   readonly cluster?: string | undefined;
   readonly ceremony?: string | undefined;
   readonly holder?: string | undefined;
   readonly generation?: number | undefined;
-  /** Set for a void share: which share to use instead. */
+  /** For a discarded share, a sentence that says which share to use instead. */
   readonly replacement?: string | undefined;
 }
 
-/** Returns no facts for a file that was copied out of its ceremony's folder. */
+/**
+ * Looks a share file up in its ceremony's record. Returns no details for a file copied out of the ceremony's folder.
+ */
 export async function readIssuedShareFileInfo(path: string, message: Uint8Array): Promise<IssuedShareFileInfo> {
   const folder = dirname(path);
   const { lines } = await readRecord(join(folder, '..', RECORD_FILE)).catch(() => ({ lines: [] }));
@@ -39,6 +41,6 @@ function findReplacement(lines: readonly RecordLine[], set: string): string | un
   if (sets.find(({ folder }) => folder === set)?.state !== 'void') return undefined;
   const newest = sets.at(-1);
   return newest === undefined || newest.state === 'void'
-    ? 'The shares from before that ceremony are still valid.'
+    ? 'The shares that were valid before this one was issued are still valid.'
     : `Use the share in ${newest.folder}/, which was issued later.`;
 }

@@ -116,7 +116,9 @@ function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
   return new TextEncoder().encode(hash.digest('hex').slice(0, CHECKSUM_DIGITS));
 }
 
-/** Tells a line with a few typing errors from prose with parentheses, which may surround a share in a mail. */
+/**
+ * Distinguishes a line with a few typing errors from prose with parentheses, which may surround a share in an email.
+ */
 function isPlausible({ digits, checksum }: PaperLine): boolean {
   const hexadecimal = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
   return hexadecimal >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;

@@ -13,7 +13,7 @@ export type StoredShareState = 'live' | 'old' | 'pending' | 'void' | 'unknown';
 
 interface Evaluation {
   readonly state: StoredShareState;
-  /** Why the state is unknown, and how to find it out. */
+  /** The reason why the state is unknown, and how to resolve it. */
   readonly reason?: string;
 }
 
@@ -47,7 +47,7 @@ function evaluate(
     const roster = chooseRoster(reviewed, marked);
     if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
     return unknown(
-      'the reviewed roster differs from that of the last ceremony that you joined. Pull the current roster.',
+      'the roster named in quorate.yaml contradicts the roster saved from the last ceremony that you joined. Pull the current roster.',
     );
   }
   const roster = reviewed ?? marked?.roster;
@@ -62,8 +62,8 @@ function chooseRoster(
 ): Roster | undefined {
   if (hasSameShares(marked.shares, reviewed.shares)) return reviewed;
   if (hasSameShares(marked.previous ?? [], reviewed.shares)) return marked;
-  // The reviewed roster is a later generation, or that of a new cluster with this name. If its shares are older than the
-  // mark, a snapshot was restored or the cluster was initialised again since.
+  // The reviewed roster is a later generation, or belongs to a new cluster with this name. If its shares were verified
+  // before `markedAt`, a snapshot was restored or the cluster was initialised again since.
   return getLastShareVerificationTime(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
 }
 
@@ -114,7 +114,7 @@ type Listed = readonly { readonly fingerprint: { readonly sha256: string } }[];
 const hasSameShares = (a: Listed, b: Listed): boolean =>
   a.some((one) => b.some(({ fingerprint }) => fingerprint.sha256 === one.fingerprint.sha256));
 
-/** Returns the oldest proof of the current shares, in milliseconds since 1970; 0 when all are only claimed. */
+/** Returns the earliest verification time of the current shares, in Unix milliseconds; 0 if all are only claimed. */
 function findEarliestProofTime({ shares }: Roster): number {
   const times = shares.flatMap(({ 'proved-at': time }) => (time === undefined ? [] : [Date.parse(time)]));
   return times.length === 0 ? 0 : Math.min(...times);

@@ -73,7 +73,7 @@ export async function saveCustodianShare(
   const file = join(folder, `generation-${share.generation}-${id}.pgp`);
   const isStored = async (): Promise<boolean> =>
     Buffer.from(message).equals((await ignoreMissingFile(readFileWithLimit(file))) ?? new Uint8Array());
-  // Other bytes under this name can only be a damaged copy of this message.
+  // A file with this name but different content can only be a corrupt copy of this message.
   if (!(await isStored())) await replaceFile(file, message);
   if (!(await isStored())) {
     throw new QuorateError('file-invalid', `${file} differs from what was just written to it`, {
@@ -85,7 +85,7 @@ export async function saveCustodianShare(
     const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString() };
     await writeEntry({ ...entry, fingerprints: [...(known?.fingerprints ?? []), fingerprint] });
   }
-  // The folders may be new too.
+  // Sync the parent folders too, because they may be new.
   for (const parent of [dirname(folder), resolve(home)]) await syncFolder(parent);
   return { ...share, file };
 }
@@ -113,7 +113,9 @@ export async function saveLastCeremonyRoster(home: string, roster: Roster): Prom
   await markStoredSharesListedInRoster(home, roster);
 }
 
-/** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
+/**
+ * Marks the stored shares that a roster lists, so that they are still known as old after the cluster is reinitialised.
+ */
 export async function markStoredSharesListedInRoster(home: string, roster: Roster): Promise<void> {
   const listed = [...roster.shares, ...(roster.previous ?? [])];
   const inEffectAt = new Date(getLastShareVerificationTime(roster) || Date.now()).toISOString();
@@ -122,7 +124,10 @@ export async function markStoredSharesListedInRoster(home: string, roster: Roste
   }
 }
 
-/** Returns the roster that `saveLastCeremonyRoster` was last given for a cluster. @throws QuorateError `file-invalid`. */
+/**
+ * Returns the roster that `saveLastCeremonyRoster` last saved for a cluster.
+ * @throws QuorateError `file-invalid`.
+ */
 export async function readLastCeremonyRoster(
   home: string,
   cluster: string,
@@ -162,7 +167,7 @@ export async function deleteCustodianShare({ file }: ShareStoreEntry): Promise<v
   await syncFolder(dirname(file));
 }
 
-/** Tells whether one of a roster's entries has a fingerprint of this share. */
+/** Reports whether any of the roster entries has a fingerprint of this share. */
 export function matchesRosterEntry(
   entry: ShareStoreEntry,
   listed: readonly { readonly fingerprint: ShareFingerprint }[],

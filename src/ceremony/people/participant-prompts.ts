@@ -2,32 +2,32 @@ import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
 
-/** What a person is told while quorate waits for the next share. */
+/** The information shown at the prompt for the next share. */
 export interface SharePromptDetails {
   readonly cluster: string;
   readonly needed: number;
   readonly given: number;
-  /** How many shares there are in all. */
+  /** The total number of shares. */
   readonly shares?: number;
-  /** Holders who have given theirs in this ceremony. */
+  /** Holders who have already submitted their share in this ceremony. */
   readonly present: readonly string[];
   readonly peers: readonly { readonly name: string; readonly status: string }[];
-  /** Where shares of several generations exist: which is wanted (`the new shares`), and who holds them. */
+  /** The requested shares, such as `the new shares`, if several generations exist. `holders` lists their custodians. */
   readonly wanted?: string;
-  /** The shares that this ceremony has issued are wanted, in place of those from before. */
+  /** True if the shares issued by this ceremony are requested, not the previous ones. */
   readonly isNew?: boolean;
   readonly holders?: readonly string[];
-  /** Where the issued shares of holders lie, for those that are at hand, as in an init. */
+  /** Paths of issued share files by holder, if they are on this machine, as in an init. */
   readonly issued?: ReadonlyMap<string, string>;
 }
 
-/** A share as text or as it was decrypted, and whose it should be where the person said so. Wiped by the receiver. */
+/** A typed or decrypted share, and the name that its custodian gave, if any. The receiver wipes it. */
 export interface ShareInput {
   readonly text: Secret;
   readonly who?: string;
 }
 
-/** That a custodian has read their share, told by the share's fingerprint and never by the share. */
+/** Evidence that a custodian has decrypted their share. Contains the share's fingerprint, never the share. */
 export interface ShareDecryptionConfirmation {
   readonly x: string;
   readonly salt: string;
@@ -38,20 +38,20 @@ export interface ShareDecryptionConfirmation {
 
 export interface IssuedShare {
   readonly holder: string;
-  /** The file with the share as the server sent it: encrypted, or in a lab's init in clear. */
+  /** The file with the share as the server sent it: encrypted, or plaintext in a lab's init. */
   readonly file: string;
   readonly ciphertext: Uint8Array;
-  /** The only share of a 1 of 1, which has 32 bytes and no x. */
+  /** True for the only share of a 1-of-1 split, which has 32 bytes and no x-coordinate. */
   readonly single: boolean;
-  /** x-coordinates that other custodians have proved, and whose they are. */
+  /** The holders of the shares already verified, by x-coordinate. */
   readonly taken: ReadonlyMap<string, string>;
-  /** Every custodian has an SSH key, so that the ceremony can be resumed with `--remote`. */
+  /** True if every custodian has an SSH key, so that the ceremony can be resumed with `--remote`. */
   readonly canGoRemote?: boolean;
 }
 
 /** A script's command that restarts a peer in place of an operator. A rehearsal never runs it. */
 export interface RestartCommand {
-  /** For `sh`. */
+  /** The command line, run by `sh`. */
   readonly line: string;
   /** The host of the peer's address. */
   readonly host: string;
@@ -59,15 +59,15 @@ export interface RestartCommand {
   readonly folder: string;
 }
 
-/** An instruction to an operator, for a program that carries it out on a temporary cluster. */
+/** A manual step in machine-readable form, so that a program can carry it out on a temporary cluster. */
 export type ServerOperatorInstruction =
   | { readonly action: 'restart'; readonly peer: string; readonly command?: RestartCommand }
   | { readonly action: 'stop' | 'start-empty'; readonly peer: string }
-  /** A restart with the new seal's stanza, and with `both` the old seal's too. */
+  /** A restart with the new seal stanza. With `both`, the old stanza is kept too. */
   | { readonly action: 'change-seal'; readonly peer: string; readonly seals: 'both' | 'new' }
   | { readonly action: 'set-data-aside' };
 
-/** A step that only people can do: text read aloud, and fields to write down. */
+/** A step that participants do by hand: text to read aloud, and fields to write down. */
 export interface ManualStep {
   readonly say: string;
   readonly fields: readonly string[];
@@ -75,28 +75,28 @@ export interface ManualStep {
 }
 
 /**
- * The people in the room, as a ceremony sees them: a terminal, a rehearsal's made-up custodians, or files given
- * to an unattended run. Every method may throw QuorateError `cancelled` or `terminal-needed`.
+ * The ceremony's interface to its participants: a terminal, a rehearsal's simulated custodians, or files given to an
+ * unattended run. Every method may throw QuorateError `cancelled` or `terminal-needed`.
  */
 export interface ParticipantInteraction {
-  /** `asIs`: a line that people copy, which must not be broken. */
+  /** Prints a line. `asIs` disables wrapping, for a line that users copy. */
   say(line: string, options?: { readonly asIs?: boolean }): void;
-  /** Shows that work goes on; `update` changes the text. */
+  /** Shows a progress indicator during `work`. `update` changes its text. */
   progress<T>(title: string, work: (update: (text: string) => void) => Promise<T>): Promise<T>;
-  /** The next share, or null when nobody is going to give another. */
+  /** Returns the next share, or null if no more will be submitted. */
   nextShare(request: SharePromptDetails): Promise<ShareInput | null>;
-  /** Tells the giver by name why their share was not sent. Throws what it is given where nobody can try again. */
+  /** Shows the custodian why their share was not sent. Rethrows `error` if no retry is possible. */
   refused(error: QuorateError): Promise<void>;
-  /** Has one custodian decrypt their new share and takes the fingerprint. */
+  /** Has one custodian decrypt their new share, and returns its fingerprint. */
   prove(share: IssuedShare): Promise<ShareDecryptionConfirmation>;
-  /** Decrypts a message to the administrator (the root token). */
+  /** Decrypts a message that is encrypted to the administrator, such as the root token. */
   decrypt(what: string, message: Uint8Array, pgpFingerprint: string | undefined): Promise<Secret>;
-  /** A new password, asked twice. */
+  /** Prompts twice for a new password. */
   newPassword(question: string): Promise<Secret>;
   password(question: string): Promise<Secret>;
   act(step: ManualStep): Promise<Readonly<Record<string, string>>>;
-  /** Asks for a typed confirmation of something that deviates from the plan; true when it was given. */
+  /** Asks for a typed confirmation of a deviation from the plan. Returns true if confirmed. */
   acceptException(question: string, typed: string): Promise<boolean>;
-  /** Shares were given by somebody else before: go on with them, or start from zero. */
+  /** Asks whether to keep or discard shares that another client submitted earlier. */
   foreignProgress(peer: string, status: Pick<SealStatus, 'progress' | 'threshold'>): Promise<'go on' | 'reset'>;
 }

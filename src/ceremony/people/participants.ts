@@ -4,7 +4,7 @@ import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-sc
 
 type Named = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 
-/** The people whom a script names, as the record has them. */
+/** Builds the record's `participant` events for the people that a script names. */
 export function buildParticipantEvents(script: BaseCeremonyScript, custodians: readonly Named[]): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
@@ -23,7 +23,7 @@ export function buildParticipantEvents(script: BaseCeremonyScript, custodians: r
   ];
 }
 
-/** Those of `expected` whom an interruption kept from being recorded. */
+/** Returns the `expected` participants that are missing from the record, as after an interruption. */
 export function findUnrecordedParticipants(
   expected: readonly RecordEvent[],
   lines: readonly RecordEvent[],
@@ -34,8 +34,8 @@ export function findUnrecordedParticipants(
 }
 
 /**
- * The custodians who gave a share and whom no script named, so that they can sign what they took part in. Their keys
- * are those that a roster has beside that very share.
+ * Returns `participant` events for custodians who submitted a share but are not in the script, so that they can sign
+ * the record. Their keys come from the roster entry of that exact share.
  */
 export function findCustodiansMissingFromScript(
   lines: readonly RecordEvent[],
@@ -53,7 +53,10 @@ export function findCustodiansMissingFromScript(
   return [...found.values()];
 }
 
-/** Those of `holders` whom no script named: custodians who showed a share of `roster` that was sent nowhere. */
+/**
+ * Returns `participant` events for the `holders` not yet recorded, whose shares were checked against `roster` but not
+ * sent.
+ */
 export function buildCustodianEvents(
   lines: readonly RecordEvent[],
   roster: Roster,

@@ -12,9 +12,9 @@ import { loadCustodianTokenEncryptionKeys } from './custodian-token-encryption-k
 import { CUSTODIAN_TOKEN_ROLE, CUSTODIAN_TOKEN_TTL_SECONDS } from './custodian-token-role.ts';
 import { toAsciiRoleName } from './custodian-tokens.ts';
 
-/** Tickets of the fixed token role. They travel inside the invitations, each encrypted to its custodian's key. */
+/** Issues tickets from the fixed token role. Each is sent inside the invitations, encrypted to its custodian's key. */
 
-/** The code of the record's entry for one ticket. */
+/** The code of the `check` event that records one issued ticket. */
 const TICKET_CHECK = 'ticket';
 /** Tickets are replaced an hour before they expire, so that none expires while an invitation is being answered. */
 const REISSUE_AFTER_MS = (CUSTODIAN_TOKEN_TTL_SECONDS - 3600) * 1000;
@@ -25,8 +25,8 @@ export const shouldReissueCustodianTokens = ({ issuedAt }: EncryptedCustodianTok
 
 /**
  * Issues a ticket to every custodian whose public key is found.
- * @returns undefined if the cluster has no ticket role that this login may use; the preflight has reported that.
- * @throws QuorateError `denied` if the role or its policy is not as quorate writes it.
+ * @returns undefined if the cluster has no ticket role that this token may use; the preflight has reported that.
+ * @throws QuorateError `denied` if the role or its policy differs from quorate's definition.
  */
 export async function issueTokensToAllCustodians(
   run: CeremonyContext,
@@ -41,7 +41,7 @@ export async function issueTokensToAllCustodians(
     const issued: EncryptedCustodianTokens = { issuedAt: Date.now(), tickets: [] };
     for (const [holder, key] of await loadCustodianTokenEncryptionKeys(run)) {
       const { token, accessor } = await createToken(session, ceremony, holder);
-      const finding = `a ticket was issued to ${holder}, encrypted to their OpenPGP key`;
+      const finding = `a ticket (Vault token for submitting a share) was issued to ${holder}, encrypted to their OpenPGP key`;
       await run.record({ event: 'check', code: TICKET_CHECK, ok: true, finding, facts: { holder, accessor } });
       const plaintext = Buffer.from(renderUnwrappedCustodianToken({ ceremony, holder, token }));
       const ciphertext = await run.tools.encryptToKey(plaintext, key).finally(() => plaintext.fill(0));
@@ -74,7 +74,10 @@ export function listCustodianTokenAccessors(events: readonly RecordLine[]): read
   return findRecordedChecks(events, TICKET_CHECK).map(({ facts }) => String(facts?.['accessor'] ?? ''));
 }
 
-/** Revokes tickets and looks each one up again. @returns the accessors that are not known to be revoked. */
+/**
+ * Revokes tickets and verifies each revocation with a lookup.
+ * @returns the accessors not known to be revoked.
+ */
 export async function revokeCustodianTokensByAccessor(
   session: PeerSession,
   accessors: readonly string[],

@@ -9,7 +9,7 @@ import {
 } from './single-line-message-encoding.ts';
 import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 
-/** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */
+/** The administrator's signed message that reports the latest invitation's progress to a running `ceremony join`. */
 
 const statusSchema = v.strictObject({
   status: v.literal(1),
@@ -17,15 +17,15 @@ const statusSchema = v.strictObject({
   session: ceremonySessionSignatureSchema,
   /** The sequence number of the latest invitation. */
   invitation: v.number(),
-  /** `collecting` while that invitation wants shares, `working` between invitations. */
+  /** `collecting` while that invitation accepts shares, `working` between invitations. */
   state: v.picklist(['collecting', 'working', 'complete', 'stopped']),
   /** The custodians whose receipts count for that invitation. */
   received: v.array(personNameSchema),
   /** The custodians who may send their share now. */
   turns: v.array(personNameSchema),
-  /** Receipts that were refused, by the digest of their line. */
+  /** Rejected receipts, identified by the digest of their line. */
   refused: v.array(v.strictObject({ digest: v.string(), code: v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/)) })),
-  /** The roster that a complete ceremony has put into effect. */
+  /** The roster that a completed ceremony has put into effect. */
   roster: v.optional(rosterSchema),
 });
 

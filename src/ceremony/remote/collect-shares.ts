@@ -25,25 +25,27 @@ import type { CustodianTask } from './custodian-task.ts';
 import { isRequestToJoinShareQueue, ShareSubmissionQueue } from './share-submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
-/** A receipt travels slower than a share: only after this is it called missing. */
+/** The delay before a receipt is reported missing. A receipt arrives later than its share. */
 const MISSING_RECEIPT_NOTICE_MS = 5000;
 const PROGRESS_RESET_WAIT_MS = 10_000;
-/** After the servers have said that all is done; from then on a receipt only explains it. */
+/** The wait for receipts after the servers report completion. By then, receipts only document the result. */
 const LOST_RECEIPT_TIMEOUT_MS = 900_000;
-/** When more custodians answer than are needed, a surplus receipt can overtake the one that has the result. */
+/** The extra wait for the receipt with the result, which a surplus custodian's receipt can overtake. */
 const CLEAR_RECEIPT_WAIT_MS = 5000;
 const MAX_REPORTED_REFUSALS = 20;
 
-/** Where the servers stand, which is what decides; receipts say who, and bring what only one of them was told. */
+/**
+ * The servers' progress, which is authoritative. Receipts add who submitted, and responses that only one custodian saw.
+ */
 export interface ShareCollectionStatus {
-  /** How many shares count, all that were needed included. */
+  /** The number of shares counted, including those of a completed set. */
   readonly counted: number;
   readonly needed: number;
-  /** No further share is wanted: it is done, or gone. */
+  /** True if no further share is needed: the operation has completed or no longer exists. */
   readonly over: boolean;
-  /** The set was wrong, and the server counts from zero again, where `counted` alone does not show it. */
+  /** True if the server rejected the set and reset its progress, for cases in which `counted` does not show that. */
   readonly fell?: boolean;
-  /** There is a receipt for a share that never arrived, and that may not be given again. */
+  /** True if a receipt exists for a share that never arrived and must not be submitted again. */
   readonly lost?: boolean;
   readonly peers: readonly { readonly name: string; readonly status: string }[];
 }
@@ -51,29 +53,29 @@ export interface ShareCollectionStatus {
 interface RemoteCollectionOptions {
   readonly task: CustodianTask;
   readonly set: ShareSet;
-  /** Whose receipts count; the roster's holders when left out. */
+  /** The custodians whose receipts are accepted. Defaults to the roster's holders. */
   readonly signers?: readonly AuthorisedReceiptSigner[];
-  /** The generation of the shares that a proof is about. */
+  /** The generation of the shares, for a proof of decryption. */
   readonly generation?: number | undefined;
   look(held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus>;
-  /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
+  /** An extra check of a verified receipt before it is saved. Throws to reject the receipt. */
   readonly admit?: (receipt: CustodianReceiptBody) => Promise<void>;
 }
 
 interface RemoteCollectionResult {
   /**
-   * `fell`: the set was wrong, and the server counts from zero again. `lost`: a share never arrived. `nobody`: people say
-   * that no other will come.
+   * `fell`: the server rejected the set and reset its progress. `lost`: a share never arrived. `nobody`: the
+   * administrator stopped waiting for receipts.
    */
   readonly kind: 'over' | 'fell' | 'lost' | 'nobody';
   readonly receipts: readonly CustodianReceiptBody[];
 }
 
 /**
- * The one place where a ceremony turns to custodians who are not in the room: invites them, watches the servers, and
- * takes their signed receipts until the servers say that it is over and all receipts are here, or nobody hands in
- * another. A receipt that is not right is refused by name, and nothing else happens.
- * @throws QuorateError `roster-invalid` when nobody has an SSH key; whatever `look` throws.
+ * Collects shares from remote custodians, for every kind of ceremony. Sends an invitation, polls the servers, and
+ * accepts signed receipts until the operation is over and all receipts have arrived, or the administrator stops
+ * waiting. An invalid receipt is reported and recorded, and has no other effect.
+ * @throws QuorateError `roster-invalid` if no custodian has an SSH key; any error of `look`.
  */
 export async function collectRemoteShares(
   run: CeremonyContext,
@@ -131,7 +133,7 @@ async function collectReceipts(
     const wrong = held.some(reportsWrongShares);
     if (wrong || fell || (!over && counted < top)) fellAt ??= Date.now();
     const given = held.filter(mayShareCountTowardThreshold).length;
-    // The receipt that says so, or those of the others whose shares fell with it, may still be on their way.
+    // Wait for the receipt that reports the rejection, and for those of the other shares in the rejected set.
     const told = wrong && given >= needed;
     if (told || Date.now() - (fellAt ?? Infinity) > PROGRESS_RESET_WAIT_MS) return { kind: 'fell', receipts: held };
     top = Math.max(top, counted);
@@ -163,7 +165,7 @@ async function collectReceipts(
   }
 }
 
-/** Whether an unclear receipt may be standing in for a clear one that is still on its way. */
+/** Reports whether an unclear receipt may have been counted in place of a clear one that is still in transit. */
 function mayBeOvertaken(
   signers: readonly AuthorisedReceiptSigner[],
   held: readonly CustodianReceiptBody[],
@@ -173,7 +175,7 @@ function mayBeOvertaken(
   return clear.length < counted && held.length < signers.length;
 }
 
-/** Receipts from before an interruption that still count; whoever proves is asked again for what was not accepted. */
+/** Loads the receipts from before an interruption that still count. Proofs not yet accepted are requested again. */
 async function loadEarlierReceipts(
   run: CeremonyContext,
   { task: { give, nonce }, round }: CeremonyInvitation,
@@ -187,7 +189,7 @@ function reportsWrongShares({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer === 'wrong set');
 }
 
-/** Those who hold these shares, with what their receipts must say of them. */
+/** Lists the holders of the shares, with the SSH key and share fingerprint that their receipts must match. */
 function listReceiptSigners({ roster, name }: ShareSet): readonly AuthorisedReceiptSigner[] {
   if (roster === undefined) {
     throw new QuorateError(
@@ -221,7 +223,9 @@ async function processReceipt(
     const everybody = [...signers, ...(run.roster?.shares ?? [])];
     if (isReceiptForEarlierInvitation(run, invitation, everybody, receipt, key)) {
       await saveReceiptForEarlierInvitation(run, receipt, key ?? '');
-      run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
+      run.people.say(
+        `  receipt of ${who}, for an earlier invitation: saved with the record, but it no longer counts toward this step`,
+      );
       return;
     }
     const { ssh = '' } = verifyCustodianReceipt(run, invitation, signers, held, receipt, key);
@@ -243,14 +247,14 @@ function reportMissingReceipts(
   { counted, needed, peers, missing, over }: ShareCollectionStatus & { readonly missing: number },
 ): void {
   const where = peers.map(({ name, status }) => `${name} ${status}`).join(', ');
-  const what = missing === 1 ? 'one receipt is' : `${missing} receipts are`;
+  const what = missing === 1 ? "one custodian's receipt is" : `${missing} custodians' receipts are`;
   run.people.say(
     over
       ? `  ${where}: all required shares were submitted; ${what} missing.`
       : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
   );
   run.people.say('  Ask the custodian to rerun quorate ceremony join to get their signed receipt again.');
-  if (over) run.people.say('  Type "lost" to continue without the missing receipts.');
+  if (over) run.people.say('  Type "lost" to continue without those signed receipts.');
 }
 
 async function recordMissingReceipts(
@@ -260,9 +264,9 @@ async function recordMissingReceipts(
 ): Promise<RemoteCollectionResult> {
   await run.record({
     event: 'exception',
-    expected: 'a signed receipt for each accepted share',
+    expected: "a custodian's signed receipt for each share that the servers accepted",
     happened: `${missing} did not arrive`,
-    decision: 'continued, based on the state reported by the servers',
+    decision: 'continued the ceremony, based on the state reported by the servers',
     by: 'administrator',
   });
   return { kind: 'over', receipts: held };

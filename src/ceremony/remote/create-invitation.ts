@@ -22,14 +22,17 @@ import { getRequestedKeyOperationKind, type CustodianTask } from './custodian-ta
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
-/** What is true of every ticket, and what the report says. */
+/** The caveat about tickets that the record and its report contain. */
 const TICKET_USE_NOTE =
   'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
 
 const NO_TICKETS_NOTICE =
   'This invitation has no tickets (temporary Vault tokens). If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
 
-/** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
+/**
+ * Counts the sets of shares that the servers have rejected. Reads the record, so a resumed ceremony gets the same
+ * count.
+ */
 export function countRejectedShareSets(run: CeremonyContext): number {
   return filterRecordLines(run.events, 'share.refused').filter(({ reason }) => reason === 'shares-wrong').length;
 }
@@ -41,8 +44,8 @@ function currentStep(run: CeremonyContext): RecordLineByEventName<'step.started'
 }
 
 /**
- * The nonce of the last invitation in this step to give this, where it is this ceremony's own: with it a resumed
- * ceremony takes receipts for an invitation from before. Undefined where there is none, or something was issued since.
+ * Returns the nonce of this step's last invitation for the same task, so that a resumed ceremony accepts receipts for
+ * it. Meant for nonces that the ceremony generates. Undefined if there is none, or shares were issued since.
  */
 export function findResumableOperationNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
   const { id } = currentStep(run);
@@ -54,8 +57,8 @@ export function findResumableOperationNonce(run: CeremonyContext, give: Custodia
 }
 
 /**
- * Signs and records an invitation, with tickets that work for it.
- * @throws QuorateError `roster-invalid` when nobody has an SSH key.
+ * Signs and records an invitation, with tickets that are valid for it.
+ * @throws QuorateError `roster-invalid` if no custodian has an SSH key.
  */
 export async function createCeremonyInvitation(
   run: CeremonyContext,
@@ -115,12 +118,12 @@ export async function createCeremonyInvitation(
       ...omitUndefined({ namespace: run.cluster.namespace }),
     },
   });
-  // Whoever has the invitation may use their ticket at once.
+  // Bind before returning: a custodian may use their ticket as soon as they have the invitation.
   await bindTickets(run, invitation);
   return invitation;
 }
 
-/** From the first operation that takes a token on, every invitation has tickets: they also open the mailbox. */
+/** Issues tickets if needed. Once an operation has required a token, every invitation has them, for the mailbox too. */
 async function provideTickets(
   run: CeremonyContext,
   remote: RemoteCustodians,
@@ -140,9 +143,11 @@ async function provideTickets(
   } catch (error) {
     rethrowUnexpected(error);
     if (error.code === 'cancelled' || error.code === 'record-invalid') throw error;
-    // A ceremony without a login has no tickets to issue.
+    // A ceremony without credentials cannot issue tickets.
     if (error.code !== 'token-missing')
-      run.people.say(`  This invitation has no new tickets (Vault tokens): ${error.message}. ${error.hint ?? ''}`);
+      run.people.say(
+        `  No new tickets (Vault tokens) could be issued to the custodians: ${error.message}. ${error.hint ?? ''}`,
+      );
   }
 }
 
@@ -151,7 +156,7 @@ async function recordTicketUse(run: CeremonyContext): Promise<void> {
     await run.record({ event: 'tickets.bound', meaning: TICKET_USE_NOTE });
 }
 
-/** Whether a ticket is of use for what was asked: of a namespace nobody sees anything without a token. */
+/** Reports whether the task can require a token. In a namespace, every request does. */
 export function requiresCustodianTokens({
   give,
   namespace,
@@ -159,7 +164,7 @@ export function requiresCustodianTokens({
   return namespace !== '' || ['rotation', 'verification', 'root-token'].includes(give);
 }
 
-/** Says in the record that there are tickets, should they have been issued after the invitation. Never throws for a server's fault. */
+/** Records the use of tickets that were issued after the invitation was sent. Ignores server errors. */
 export async function recordTokensIssuedAfterInvitation(
   run: CeremonyContext,
   invitation: CeremonyInvitation,
@@ -186,7 +191,7 @@ async function bindTickets(run: CeremonyContext, invitation: CeremonyInvitation)
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     run.people.say(
-      `  ${error.message}: the custodians' tickets (Vault tokens) still allow only the previous operation. ${error.hint ?? ''}`,
+      `  ${error.message}: the custodians' tickets (Vault tokens) were not updated, so they cannot submit shares in this step. ${error.hint ?? ''}`,
     );
   } finally {
     session.close();

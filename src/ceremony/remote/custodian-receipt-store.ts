@@ -9,10 +9,10 @@ import { toSignatureFileBaseName } from '../record/participants.ts';
 import { countRejectedShareSets } from './create-invitation.ts';
 import { isExpectedOldShareRejection, type CustodianReceipt, type CustodianReceiptBody } from './custodian-receipt.ts';
 
-/** Below the ceremony's folder. */
+/** Relative to the ceremony's folder. */
 const RECEIPTS_FOLDER = 'receipts';
 
-/** Puts a checked receipt and its signature beside the record, as they were handed over, and records what it says. */
+/** Saves a verified receipt and its signature beside the record, byte for byte, and records the servers' responses. */
 export async function saveCustodianReceipt(
   run: CeremonyContext,
   receipt: CustodianReceipt,
@@ -36,7 +36,7 @@ export async function saveCustodianReceipt(
   }
 }
 
-/** The same for one that counts no more. */
+/** Saves a late receipt, which no longer counts, beside the record. */
 export async function saveReceiptForEarlierInvitation(
   run: CeremonyContext,
   receipt: CustodianReceipt,
@@ -59,7 +59,10 @@ async function writeReceipt(
   await run.record({ event: 'receipt', who: body.custodian, ssh, file, digest: sha256(bytes), answer });
 }
 
-/** What this ceremony has taken so far, sessions before an interruption included. @throws QuorateError `record-invalid`. */
+/**
+ * Loads all receipts that this ceremony has saved, in any session.
+ * @throws QuorateError `record-invalid`.
+ */
 export async function loadCustodianReceiptsFromRecord(
   run: Pick<CeremonyContext, 'events' | 'folder'>,
 ): Promise<readonly CustodianReceiptBody[]> {
@@ -76,14 +79,14 @@ export async function loadCustodianReceiptsFromRecord(
         },
       );
     }
-    // It was checked when it was taken.
+    // The receipt was verified when it was saved.
     kept.push(JSON.parse(new TextDecoder().decode(bytes)) as CustodianReceiptBody);
   }
   return kept;
 }
 
 /**
- * The receipts for shares given to this rotation since its set last turned out wrong, of all sessions.
+ * Loads this rotation's receipts since the last rejected set of shares, from all sessions.
  * @throws QuorateError `record-invalid`.
  */
 export async function loadCustodianReceiptsForRotation(

@@ -11,11 +11,12 @@ import {
 import { custodianTaskSchema } from './custodian-task.ts';
 
 /**
- * What a custodian hands back: what they did, for which ceremony, script, step and nonce, and what the servers said,
- * signed with their SSH key. It holds no share. The share's x and fingerprint are those of the roster.
+ * A receipt is a custodian's reply to an invitation, signed with their SSH key. It states the action, the ceremony,
+ * script, step and nonce, and the servers' responses. It contains no share; the x-coordinate and fingerprint are those
+ * in the roster.
  */
 
-/** What a receipt's signature is made for, so that it can never pass as one of a record or a roster. */
+/** The SSH signature namespace of receipts, which keeps their signatures from passing for a record's or a roster's. */
 export const CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE = 'quorate-receipt';
 
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
@@ -28,13 +29,14 @@ const freeText = v.pipe(
 );
 const base64 = v.pipe(v.string(), v.base64(), v.maxLength(64 << 10));
 
-/** What one server said to the share, in a word. */
+/** One server's response to the share. */
 const said = v.strictObject({
   peer: v.pipe(v.string(), v.minLength(1), v.maxLength(200)),
   request: freeText,
   /**
-   * `again`: it had the share already. `opening`: it had its last share and joins. `unclear`: the reply was lost, and
-   * nobody may give that share blindly again. `elsewhere`: nothing was sent (proofs, shares that are only shown).
+   * `again`: the server already had the share. `opening`: the server reached its threshold and is joining the cluster.
+   * `unclear`: the response was lost, so the share must not be resubmitted unchecked. `elsewhere`: nothing was sent
+   * (proofs, and shares that are only checked locally).
    */
   answer: v.picklist(['counted', 'again', 'complete', 'opening', 'wrong set', 'refused', 'unclear', 'elsewhere']),
   progress: v.optional(nonNegativeInteger),
@@ -53,11 +55,11 @@ const body = v.strictObject({
   round: nonNegativeInteger,
   custodian: personNameSchema,
   x: v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/)),
-  /** As the roster has it, or with `proof` as it was found now. */
+  /** The share's fingerprint from the roster or, with `proof`, newly computed. */
   fingerprint: digest,
   time: v.pipe(v.string(), v.isoTimestamp()),
   said: v.pipe(v.array(said), v.minLength(1)),
-  /** Of the reply to the last share of a rotation: OpenPGP messages to the new custodians. */
+  /** From the response to a rotation's last share: the new shares, as OpenPGP messages to the new custodians. */
   issued: v.optional(
     v.strictObject({
       shares: v.array(base64),
@@ -65,41 +67,47 @@ const body = v.strictObject({
       verificationNonce: v.pipe(v.string(), v.maxLength(100)),
     }),
   ),
-  /** Of the reply to the last share of a root token: worth nothing without the one-time pad. */
+  /** From the response to a root token's last share: the encoded token, useless without the one-time password (OTP). */
   encoded: v.optional(v.pipe(v.string(), v.maxLength(200), v.regex(/^[A-Za-z0-9+/]+={0,2}$/))),
   proof: v.optional(v.strictObject({ salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/)), ciphertext: digest })),
-  /** A piece of a backup, which only the invitation's recipient key opens. */
+  /** A backup piece, which only the invitation's recipient key decrypts. */
   piece: v.optional(v.strictObject({ enc: base64, ciphertext: base64 })),
 });
 
 export type CustodianReceiptBody = v.InferOutput<typeof body>;
 export type PeerResponseToSubmittedShare = v.InferOutput<typeof said>;
 
-/** A receipt as it was handed over; the signature is not checked yet. */
+/** A parsed receipt whose signature is not yet verified. */
 export interface CustodianReceipt {
   readonly body: CustodianReceiptBody;
   /** The signed bytes: canonical JSON and a newline. */
   readonly bytes: Uint8Array;
-  /** In the armour of ssh-keygen. */
+  /** In ssh-keygen's armoured format. */
   readonly signature: Uint8Array;
 }
 
 const KIND = 'quorate-receipt';
 const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SIGNATURE-----\n$/;
 
-/** The bytes that a custodian signs. @throws QuorateError `bug` when a field is not what it must be. */
+/**
+ * Returns the bytes that a custodian signs.
+ * @throws QuorateError `bug` if the body does not match the schema.
+ */
 export function serialiseCustodianReceiptBody(one: CustodianReceiptBody): Uint8Array {
   if (!v.is(body, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
 
-/** The one line. */
+/** Encodes a receipt as one line. */
 export function renderCustodianReceipt({ bytes, signature }: Pick<CustodianReceipt, 'bytes' | 'signature'>): string {
   const decode = (some: Uint8Array): string => new TextDecoder().decode(some);
   return encodePasteableMessage(KIND, JSON.stringify([decode(bytes), decode(signature)]));
 }
 
-/** @throws QuorateError `receipt-invalid`; nothing of the line is quoted, for it could be a share. */
+/**
+ * Parses a receipt's line.
+ * @throws QuorateError `receipt-invalid`, without quoting the line, which could be a share.
+ */
 export function parseCustodianReceipt(line: string): CustodianReceipt {
   const parts = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
   const [text, signature] = Array.isArray(parts) ? (parts as unknown[]) : [];
@@ -115,12 +123,12 @@ export function parseCustodianReceipt(line: string): CustodianReceipt {
   });
 }
 
-/** A share that all servers have refused is none of those that they count. */
+/** Returns false if every server refused the share. */
 export function mayShareCountTowardThreshold({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
-/** The step of a rotation that shows that the old shares no longer work. */
+/** The rotation step that verifies that the old shares no longer work. */
 export const RETIRE_OLD_SHARES_STEP = 'retire';
 
 export function isExpectedOldShareRejection(
@@ -130,21 +138,26 @@ export function isExpectedOldShareRejection(
   return answer === 'wrong set' && give === 'rotation' && step === RETIRE_OLD_SHARES_STEP;
 }
 
-/** Identifies a receipt in status messages, however its line was wrapped on the way. */
+/** Returns the digest that identifies a receipt in status messages. Ignores whitespace, such as line wrapping. */
 export const hashEncodedCustodianReceipt = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
 
-/** What a receipt says, for people: one line a server. */
+/** Formats a receipt's responses for display, one line per server. */
 export function formatPeerResponsesToSubmittedShare({ said, give, step }: CustodianReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
-      if (give === 'backup-piece') return `matches the backup manifest; encrypted to ${peer}`;
-      return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
+      if (give === 'backup-piece')
+        return `the passphrase part matches the backup manifest, and was encrypted to ${peer}`;
+      return give === 'proof'
+        ? "new share decrypted on the custodian's machine"
+        : 'the share matches the roster; this step does not send it';
     }
     if (isExpectedOldShareRejection({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
     const word =
-      { counted: 'share accepted', again: 'share already accepted', opening: 'threshold reached, joining the cluster' }[
-        answer as string
-      ] ?? answer;
+      {
+        counted: 'share accepted',
+        again: 'share already accepted',
+        opening: 'threshold reached, the peer is joining the cluster',
+      }[answer as string] ?? answer;
     const count = progress === undefined ? '' : `, ${progress} so far`;
     return `${peer}: ${word}${count}${why === undefined ? '' : ` (${why})`}`;
   });

@@ -22,7 +22,7 @@ type KeySearchContext = Pick<CeremonyContext, 'cluster' | 'roster' | 'scriptFold
 const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodianSchema), []) });
 
 /**
- * Returns the keys of the roster's holders and of the script's custodians, by name. A missing or unusable key is left out.
+ * Returns the keys of the roster's holders and the script's custodians, by name. Missing or unusable keys are omitted.
  * @throws QuorateError `file-missing`, `document-invalid` if the record's copy of the script cannot be read.
  */
 export async function loadCustodianTokenEncryptionKeys(
@@ -36,8 +36,8 @@ export async function loadCustodianTokenEncryptionKeys(
 }
 
 /**
- * Does the same as `loadCustodianTokenEncryptionKeys` before there is a record. The script's key wins over the roster's, because a rotation
- * may be replacing a key that was lost or stolen.
+ * Like `loadCustodianTokenEncryptionKeys`, for use before a record exists. The script's key takes precedence over the
+ * roster's, because a rotation may be replacing a lost or stolen key.
  */
 export async function findCustodianTokenEncryptionKeys(
   { cluster, roster, scriptFolder, tools }: KeySearchContext,

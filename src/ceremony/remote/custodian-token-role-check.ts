@@ -13,8 +13,8 @@ import {
 } from './custodian-token-role.ts';
 
 export const CUSTODIAN_TOKEN_SETUP_HINT =
-  'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
-  '`quorate ceremony new remote-custodians` writes.';
+  'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator. To use a root token ceremony instead, create its script with ' +
+  '`quorate ceremony new remote-custodians`.';
 
 export interface CustodianTokenSetupProblem {
   readonly problem: string;
@@ -22,9 +22,9 @@ export interface CustodianTokenSetupProblem {
 }
 
 /**
- * Checks that the ticket role and its policy are as quorate writes them, and that the session's token may use them.
+ * Checks that the ticket role and its policy match quorate's definition, and that the session's token may use them.
  * @returns undefined if tickets can be issued.
- * @throws QuorateError `denied`, `server-error`, or as a request does.
+ * @throws QuorateError `denied`, `server-error`, or any request error.
  */
 export async function findCustodianTokenRoleProblem(
   login: PeerSession,
@@ -39,7 +39,7 @@ export async function findCustodianTokenRoleProblem(
     [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
   ];
   const isAllowed = (await fetchMissingCapabilities(session, rules, { reading: false, signal })).length === 0;
-  // The login's capabilities are checked instead of its policy, which may have any name.
+  // The token's capabilities are checked instead of its policy, which may have any name.
   for (const { path, data } of buildCustodianTokenRoleAndPolicyRequests(mount).filter((one) =>
     one.path.endsWith(`/${CUSTODIAN_TOKEN_ROLE}`),
   )) {

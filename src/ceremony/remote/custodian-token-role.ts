@@ -1,12 +1,12 @@
 /**
  * The fixed token role that issues tickets to remote custodians, and its two policies. They are written once, with a
- * root token. The ceremony login can use the role but cannot change it, so it cannot obtain any other capability.
+ * root token. The ceremony token can use the role but cannot change it, so it cannot obtain any other capability.
  */
 
 /** The name of the token role, and of the only policy that its tokens have. */
 export const CUSTODIAN_TOKEN_ROLE = 'quorate-custodian';
 
-/** The policy that lets the ceremony login issue tickets and exchange messages with custodians. */
+/** The policy that lets the ceremony token issue tickets and exchange messages with custodians. */
 export const REMOTE_CEREMONY_POLICY = 'ceremony-remote';
 
 export const CUSTODIAN_TOKEN_TTL_SECONDS = 8 * 60 * 60;
@@ -25,7 +25,7 @@ export function buildCustodianTokenRoleAndPolicyRequests(
       path: `auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`,
       data: {
         allowed_policies: [CUSTODIAN_TOKEN_ROLE],
-        // Either list could add policies to a ticket. A write that leaves them out keeps what an existing role has.
+        // Either list could add policies to a ticket. A write that omits them would keep an existing role's values.
         allowed_policies_glob: [],
         allowed_entity_aliases: [],
         token_no_default_policy: true,
@@ -84,7 +84,10 @@ const rootTokenRules = (endpoint: string, seesParameters: boolean): string[] => 
 const rule = (path: string, capabilities: readonly string[]): string =>
   `path "${path}" { capabilities = ${formatList(capabilities)} }`;
 
-/** Vault 2.0.1 shows policies no parameters of these calls, so `required_parameters` would deny every share there. */
+/**
+ * Renders the rule for submitting a share. Vault 2.0.1 does not expose these calls' parameters to policies, so
+ * `required_parameters` would deny every share there.
+ */
 function shareRule(path: string, capabilities: readonly string[], requiresParameters: boolean): string {
   return [
     `path "${path}" {`,

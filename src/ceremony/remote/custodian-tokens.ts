@@ -11,41 +11,42 @@ import { getRequestedKeyOperationKind } from './custodian-task.ts';
 import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts';
 
 /**
- * Tickets: tokens for the length of a ceremony, one a custodian, that can do nothing but look at one operation and give
- * a share to it. All of a ceremony's tickets have one policy, which names the operation's nonce and is written anew for
- * each nonce and phase; that acts on tokens that live. OpenBao wants a token for rotations and root tokens, and for
- * all that concerns the seal of a namespace; HashiCorp Vault from 2.0 on for the former. Where people log in, tickets are
- * made.
+ * Manually issued tickets: one token per custodian and ceremony, which can only read one operation's status and submit
+ * a share to it. All tickets of a ceremony share one policy. It names the operation's nonce and is rewritten for each
+ * nonce and phase, which takes effect on existing tokens.
+ *
+ * OpenBao requires a token for rotations, root token generation and all calls on a namespace's seal; HashiCorp Vault
+ * 2.0 and later for the first two. Tickets are issued in the namespace in which operators log in.
  */
 
 interface TicketTerms {
   readonly ceremony: string;
   readonly holder: string;
-  /** From where it may be used. */
+  /** The networks from which the ticket may be used. */
   readonly cidrs: readonly string[];
-  /** Seconds that the ticket lives, and that its wrapping can be opened. */
+  /** The ticket's TTL in seconds. `wrapTtl` is that of its wrapping token. */
   readonly ttl: number;
   readonly wrapTtl: number;
 }
 
-/** What the custodian gets: it is opened once, by their own machine. */
+/** A response-wrapped ticket, which the custodian's machine unwraps once. */
 export interface WrappedCustodianToken {
   readonly ceremony: string;
   readonly holder: string;
-  /** Good for one opening. */
+  /** The single-use wrapping token. */
   readonly wrapped: string;
-  /** Where a genuine one was made; a wrapping token that somebody else made says another path. */
+  /** The creation path of a genuine wrapping token. A substituted one has a different path. */
   readonly path: string;
 }
 
-/** The login that writes the policy and the roles of tickets. */
+/** The session that writes the tickets' policy and roles. */
 export interface CustodianTokenIssuer {
   readonly session: PeerSession;
   /** Tells `quorate watch` the paths that are about to change, so that it raises no alert for them. */
   announce(paths: readonly string[]): Promise<void>;
 }
 
-/** For a ceremony, whose record is in `folder`. An announcement that fails costs an alert, and stops nothing. */
+/** Creates an issuer for the ceremony whose record is in `folder`. A failed announcement only causes an alert. */
 export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
   session,
   async announce(paths) {
@@ -56,7 +57,7 @@ export const createCustodianTokenIssuer = (session: PeerSession, folder: string)
   },
 });
 
-/** A refused call costs a use as well (OpenBao 2.7.2), and a phase takes about six calls. */
+/** A denied request also consumes a use (OpenBao 2.7.2), and a phase takes about six requests. */
 const MAX_TICKET_USES = 200;
 
 const policyName = (ceremony: string): string => `quorate-ticket-${ceremony}`;
@@ -64,8 +65,8 @@ export const buildCustodianTokenRoleName = (ceremony: string, holder: string): s
   `quorate-ticket-${ceremony}-${toAsciiRoleName(holder)}`;
 
 /**
- * The server takes ASCII alone in the name of a token role (OpenBao 2.7.2: 404 `unsupported path` for others). Names that lose something
- * by that are told apart by a hash.
+ * Converts a holder's name for use in a token role name, which must be ASCII (OpenBao 2.7.2: 404 `unsupported path`
+ * otherwise). If characters are lost, a hash keeps the names distinct.
  */
 export function toAsciiRoleName(holder: string): string {
   const name = slugifyPersonName(holder);
@@ -76,10 +77,10 @@ export function toAsciiRoleName(holder: string): string {
 }
 
 /**
- * The policy while this invitation counts; without one the tickets open nothing.
- * @param home the namespace that the tickets are of, from the root on; its policies name paths from there on.
- * @param endpoint where this server has the operation.
- * @throws QuorateError `usage` where the invitation is to a namespace that is not in `home`.
+ * Renders the tickets' policy for an invitation. Without an invitation, the policy grants nothing.
+ * @param home the full path of the tickets' namespace; policy paths are relative to it.
+ * @param endpoint the operation's path on this server.
+ * @throws QuorateError `usage` if the invitation's namespace is not inside `home`.
  */
 export function renderCustodianTokenPolicy(
   ceremony: string,
@@ -102,7 +103,7 @@ function buildTicketRules(
 ): readonly string[] {
   const inside = namespace === undefined ? '' : `${toRelativeNamespace(namespace, home)}/`;
   const seal = namespace === undefined ? undefined : sealPath(inside);
-  // A namespace does not even tell whether it is sealed without a token; a cluster does.
+  // Unlike a cluster's, a namespace's seal status requires a token.
   const looking = seal === undefined ? [] : [renderReadRule(seal), renderReadRule(`${seal}/seal-status`)];
   const operation = `${inside}${endpoint}`;
   const update = { read: false, required: !isLegacyKeyShareEndpoint(endpoint) };
@@ -142,7 +143,7 @@ function toRelativeNamespace(namespace: string, home: string): string {
   );
 }
 
-/** Where the parent keeps the seal of `team/a/`: `team/sys/namespaces/a`. */
+/** Returns the path of a namespace's seal in its parent: `team/sys/namespaces/a` for `team/a/`. */
 function sealPath(inside: string): string {
   const names = inside.split('/').slice(0, -1);
   const own = names.pop() ?? '';
@@ -154,8 +155,9 @@ function renderReadRule(path: string): string {
 }
 
 /**
- * Vault 2 shows policies no parameter of these calls: `required_parameters` would deny every share, and
- * `allowed_parameters` denies none. A ticket is bound to the kind of operation there, and not to its nonce.
+ * Renders the rule for submitting a share. Vault 2 does not expose these calls' parameters to policies:
+ * `required_parameters` would deny every share, and `allowed_parameters` denies none. There, a ticket is bound to the
+ * kind of operation but not to its nonce.
  */
 function renderSubmitRule(
   path: string,
@@ -169,7 +171,7 @@ function renderSubmitRule(
   );
 }
 
-/** Takes a share, and no call that drops those given so far. */
+/** Renders a rule that allows submitting an unseal share, but not resetting the progress. */
 function renderUnsealRule(path: string): string {
   return (
     `path "${path}" {\n  capabilities = ["update"]\n  required_parameters = ["key"]\n` +
@@ -178,9 +180,9 @@ function renderUnsealRule(path: string): string {
 }
 
 /**
- * Binds the tickets of a ceremony to what an invitation asks for, where there are any.
- * @returns whether there are; undefined when this login may not look.
- * @throws QuorateError `denied` when there are tickets and this login may not bind them.
+ * Restricts a ceremony's tickets, if any, to the invitation's operation.
+ * @returns whether tickets exist; undefined if this token may not read their policy.
+ * @throws QuorateError `denied` if tickets exist and this token may not update their policy.
  */
 export async function restrictCustodianTokensToCurrentOperation(
   login: CustodianTokenIssuer,
@@ -195,7 +197,10 @@ export async function restrictCustodianTokensToCurrentOperation(
   return true;
 }
 
-/** @throws QuorateError `denied`, `server-error`. */
+/**
+ * Writes the tickets' policy and reads it back.
+ * @throws QuorateError `denied`, `server-error`, `server-response`.
+ */
 export async function writeCustodianTokenPolicy(
   login: CustodianTokenIssuer,
   ceremony: string,
@@ -219,8 +224,8 @@ export async function writeCustodianTokenPolicy(
 }
 
 /**
- * Issues one ticket, wrapped. A token's own creation ignores `bound_cidrs` (OpenBao 2.7.2), so that each custodian has
- * a token role of their own, which names their networks.
+ * Issues one response-wrapped ticket. Token creation ignores `bound_cidrs` (OpenBao 2.7.2), so each custodian gets a
+ * dedicated token role that lists their networks.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
 export async function issueWrappedCustodianToken(
@@ -239,7 +244,7 @@ export async function issueWrappedCustodianToken(
     token_explicit_max_ttl: ttl,
     token_num_uses: MAX_TICKET_USES,
     token_type: 'service',
-    // It must outlive the login that issues it.
+    // A ticket must outlive the token that issued it.
     orphan: true,
     renewable: false,
   });
@@ -270,8 +275,8 @@ export async function issueWrappedCustodianToken(
 }
 
 /**
- * Ends all tickets of a ceremony: without the policy they open nothing, and no role makes another.
- * @returns whether there were any, as far as this login may look.
+ * Disables all tickets of a ceremony by deleting their policy, and deletes their roles so that no more can be issued.
+ * @returns false if the policy does not exist or this token may not read it.
  */
 export async function deleteCustodianTokenPolicyAndRoles(
   login: CustodianTokenIssuer,

@@ -14,7 +14,7 @@ import type { CeremonySessionSigningKey } from './session-signing-key.ts';
 import { writeExchangeFolderFile } from './shared-message-folder.ts';
 import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './ceremony-status-message.ts';
 
-/** An open `join` polls the mailbox every second. */
+/** A running `join` polls the mailbox every second. */
 const MIN_FAREWELL_WAIT_MS = 2500;
 const MAX_FAREWELL_WAIT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
@@ -33,7 +33,7 @@ export class CeremonyInvitationPublisher {
   readonly #participants = new Set<string>();
   #invitation: CeremonyInvitation | undefined;
   #mailbox: CeremonyKvMailbox | undefined;
-  /** The messages that the mailbox has not taken yet, because the cluster was sealed or unreachable. */
+  /** Messages not yet written to the mailbox, because the cluster was sealed or unreachable. */
   #unpublished: readonly string[] | undefined;
   #hasMailboxUsers = false;
 
@@ -50,7 +50,7 @@ export class CeremonyInvitationPublisher {
     return this.#mailbox !== undefined && this.#unpublished === undefined;
   }
 
-  /** @returns the invitation's file. */
+  /** Publishes an invitation and returns the path of its file. */
   async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<string> {
     const { folder, cluster, login } = this.#options;
     const { ceremony, step, tickets = [] } = invitation;
@@ -65,7 +65,7 @@ export class CeremonyInvitationPublisher {
     );
   }
 
-  /** Never fails: a custodian who misses a status message is asked to hand over the receipt by hand. */
+  /** Publishes the status. Never fails: a custodian who misses it is asked to deliver the receipt manually. */
   async report(progress: CeremonyInvitationProgress, roster?: Roster): Promise<void> {
     const invitation = this.#invitation;
     if (invitation?.session === undefined) return;
@@ -92,7 +92,9 @@ export class CeremonyInvitationPublisher {
     return this.#receipts.shift();
   }
 
-  /** Announces the end, gives the custodians time to read it while their tickets work, and empties the mailbox. */
+  /**
+   * Publishes the final status, gives the custodians time to read it while their tickets work, and empties the mailbox.
+   */
   async close(state: 'complete' | 'stopped', roster?: Roster): Promise<void> {
     await this.report({ state, received: [], turns: [], refused: [] }, roster);
     const key = this.#invitation?.session?.key;

@@ -13,9 +13,9 @@ import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 import { custodianTaskSchema } from './custodian-task.ts';
 
 /**
- * What the administrator hands to custodians who are not in the room: which ceremony, by which script, what is asked
- * of them, and what they must see themselves. Nothing in it is secret, and nothing in it is believed: peers come from
- * the custodian's own quorate.yaml, and the words are compared over the telephone.
+ * An invitation is the administrator's request to remote custodians: the ceremony, its script, the task, and the
+ * cluster details that they must verify. It contains no secrets and is not trusted: peers come from the custodian's own
+ * quorate.yaml, and the verification words are compared by telephone.
  */
 
 const text = (longest: number): v.GenericSchema<string> =>
@@ -25,50 +25,59 @@ const invitation = v.strictObject({
   invitation: v.literal(1),
   ceremony: v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$/)),
   administrator: v.optional(text(200)),
-  /** The namespace with a seal of its own whose shares are asked for, from the root on. */
+  /** The full path of the sealable namespace whose shares are requested. */
   namespace: v.optional(text(500)),
-  /** The script, byte for byte what was approved. */
+  /** The approved script, byte for byte. */
   script: v.pipe(v.string(), v.minLength(1), v.maxLength(256 << 10)),
   step: v.strictObject({ number: text(10), id: text(100), title: text(400) }),
   task: custodianTaskSchema,
-  /** From 0; counts sets of shares that turned out wrong, after which all are given again. */
+  /** The number of sets of shares rejected so far. After a rejection, all shares are submitted again. */
   round: v.pipe(v.number(), v.integer(), v.minValue(0)),
   clusterId: v.optional(v.pipe(v.string(), v.uuid())),
-  /** The certificates that the administrator's machine sees, SHA-256 in hexadecimal. */
+  /** The peers, with the TLS certificate that the administrator's machine sees (SHA-256, hexadecimal). */
   peers: v.array(
     v.strictObject({ name: text(200), certificate: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/))) }),
   ),
-  /** Whose shares are wanted, as people call them, and the roster that they are checked by. */
+  /** The requested shares as users see them named, such as `the old shares`. They are checked against `roster`. */
   wanted: text(100),
   roster: v.optional(rosterSchema),
   rehearsal: v.boolean(),
-  /** The generation of the shares that a proof is about. */
+  /** The generation of the shares, for a proof of decryption. */
   generation: v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(1))),
   /** Armoured OpenPGP messages, each with one custodian's ticket. */
   tickets: v.optional(v.array(v.strictObject({ holder: personNameSchema, ciphertext: v.string() }))),
-  /** Missing in the invitations of versions whose `join` took part in one step only. */
+  /** Absent in invitations from versions whose `join` handled only one step. */
   session: v.optional(ceremonySessionSignatureSchema),
 });
 
 export type CeremonyInvitation = v.InferOutput<typeof invitation>;
 
 const KIND = 'quorate-invitation';
-/** 96 bits: more than anybody can search for, few enough to be read over a telephone. */
+/** 96 bits: too many to brute-force, and few enough to read over the telephone. */
 const VERIFICATION_WORD_COUNT = 12;
 
-/** Returns the invitation as a custodian will parse it, so that its signature holds there. @throws QuorateError `bug`. */
+/**
+ * Returns the invitation as a custodian will parse it, so that its signature verifies.
+ * @throws QuorateError `bug`.
+ */
 export function normaliseCeremonyInvitation(one: CeremonyInvitation): CeremonyInvitation {
   const checked = v.safeParse(invitation, one);
   if (checked.success) return checked.output;
   throw new QuorateError('bug', 'a ceremony invitation does not match its schema');
 }
 
-/** The one line. @throws QuorateError `bug` when a field is not what it must be. */
+/**
+ * Encodes an invitation as one line.
+ * @throws QuorateError `bug` if it does not match the schema.
+ */
 export function renderCeremonyInvitation(one: CeremonyInvitation): string {
   return encodePasteableMessage(KIND, canonicalJson(normaliseCeremonyInvitation(one)));
 }
 
-/** @throws QuorateError `invitation-invalid`; nothing of the line is quoted, for it could be a share. */
+/**
+ * Parses an invitation and checks its session signature, if any.
+ * @throws QuorateError `invitation-invalid`, without quoting the line, which could be a share.
+ */
 export function parseCeremonyInvitation(line: string): CeremonyInvitation {
   const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(KIND, line)));
   if (checked.success) {
@@ -84,12 +93,12 @@ export function parseCeremonyInvitation(line: string): CeremonyInvitation {
   });
 }
 
-/** The SHA-256 of all that an invitation says. */
+/** Returns the SHA-256 of the whole invitation. */
 export function hashCeremonyInvitation(one: CeremonyInvitation): string {
   return sha256(canonicalJson(one));
 }
 
-/** The digest of the parts that all invitations of one session share: the ceremony, its script and the signing key. */
+/** Returns a digest of the fields that all invitations of one session share: the ceremony, script and signing key. */
 export function hashFieldsSharedAcrossInvitations(one: CeremonyInvitation): string {
   if (one.session === undefined) return hashCeremonyInvitation(one);
   const { ceremony, administrator = '', rehearsal, session } = one;
@@ -105,12 +114,12 @@ export function hashFieldsSharedAcrossInvitations(one: CeremonyInvitation): stri
   );
 }
 
-/** The words that the administrator and the custodian compare over the telephone, once for a session. */
+/** Returns the words that the administrator and the custodian compare by telephone, once per session. */
 export function deriveVerificationWords(one: CeremonyInvitation): readonly string[] {
   return digestToPgpWords(hashFieldsSharedAcrossInvitations(one)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
-/** Whether what a person typed names all of the words. */
+/** Reports whether the typed text is the verification words, ignoring case and separators. */
 export function matchesVerificationWords(said: string, one: CeremonyInvitation): boolean {
   return (
     said

@@ -4,8 +4,8 @@ import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
 import { sha256 } from '../record/line-format.ts';
 
 /**
- * Carries invitations and receipts through the cluster's KV store while the cluster is unsealed. Every message is
- * signed, so the store is not trusted. No failure here stops a ceremony: files and pasting remain.
+ * Carries invitations and receipts through the cluster's KV store while the cluster is unsealed. They are signed, so
+ * the store need not be trusted. A failure here never stops a ceremony: files and pasting still work.
  */
 
 const REQUEST_TIMEOUT_MS = 3000;
@@ -17,7 +17,7 @@ export class CeremonyKvMailbox {
   readonly #peers: Peer[];
   readonly #login: Login;
   readonly #read = new Set<string>();
-  /** Why the last request failed, if it did. A revoked ticket is denied. */
+  /** The reason why the last request failed, if it did. A revoked ticket gives `denied`. */
   failure: 'denied' | 'unavailable' | undefined;
 
   constructor(ceremony: string, peers: readonly Peer[], login: Login) {
@@ -80,7 +80,9 @@ export class CeremonyKvMailbox {
     return names.filter((name) => /^[0-9a-f]{32}$/.test(name)).map((name) => `receipts/${name}`);
   }
 
-  /** Any unsealed peer serves or forwards these requests. A peer that fails moves to the end of the list. */
+  /**
+   * Tries each peer in turn, since any unsealed one serves or forwards the request. A failing peer moves to the end.
+   */
   async #request(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse | undefined> {
     let isDenied = false;
     for (const peer of this.#peers.slice()) {
@@ -110,7 +112,7 @@ export class CeremonyKvMailbox {
   }
 }
 
-/** The message with which a custodian confirms the final status, after which their ticket can be revoked. */
+/** Builds the message with which a custodian confirms the final status, after which their ticket can be revoked. */
 export const buildCeremonyEndAcknowledgement = (sessionKey: string, custodian: string): string =>
   `quorate-farewell:${sha256(`${sessionKey} ${custodian}`).slice(-32)}`;
 

@@ -36,8 +36,9 @@ interface RemoteCheck {
 }
 
 /**
- * Returns the findings that `--remote` adds. Changes nothing. If tickets cannot be issued, the finding with the code
- * `tickets` fails; the caller passes it to `convertCustodianTokenFailuresToWarnings` or `confirmProceedWithoutCustodianTokens`, because custodians may have logins.
+ * Returns the read-only findings that `--remote` adds. If tickets cannot be issued, the `tickets` finding fails.
+ * Custodians may have their own credentials, so the caller passes the result to
+ * `convertCustodianTokenFailuresToWarnings` or `confirmProceedWithoutCustodianTokens`.
  */
 export async function checkRemoteCustodianPrerequisites(
   run: PreflightContext,
@@ -61,7 +62,7 @@ export async function checkRemoteCustodianPrerequisites(
   }
   if (needs.operation === undefined) return signing;
   const active = surveys.find(({ state }) => state === 'active')?.peer;
-  // A second attempt with a login that was refused could lock its user out.
+  // Retrying rejected credentials could lock the user out.
   if (active === undefined || hasFailed(findings, 'login')) {
     return [
       ...signing,
@@ -123,7 +124,7 @@ async function checkTickets(
   const names = new Set([...shares.map(({ holder }) => holder), ...custodians.map(({ name }) => name)]);
   const without = [...names].filter((name) => !keys.has(name));
   const missing = without.length === 0 ? '' : `; no OpenPGP key was found for ${without.join(', ')}`;
-  // Holders without an SSH key do not count, but a lack of SSH keys alone is another finding.
+  // Holders without an SSH key do not count, unless too few have one: a separate finding reports that.
   const signers = shares.filter(({ ssh }) => ssh !== undefined);
   const candidates = signers.length >= threshold ? signers : shares;
   const able = candidates.filter(({ holder }) => keys.has(holder)).length;
@@ -148,7 +149,7 @@ const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
   code === CUSTODIAN_TOKENS_FINDING_CODE && severity === 'error';
 
 const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
-  `Tickets (Vault tokens) cannot be issued automatically to remote custodians: ${finding}.`,
+  `Tickets (Vault tokens for submitting shares) cannot be issued automatically to remote custodians: ${finding}.`,
   fix,
 ];
 
@@ -165,7 +166,7 @@ export function convertCustodianTokenFailuresToWarnings(
   );
 }
 
-/** Lets a failed ticket finding pass if the administrator confirms that the custodians authenticate in another way. */
+/** Marks a failed ticket finding as passed if the administrator confirms that custodians authenticate another way. */
 export async function confirmProceedWithoutCustodianTokens(
   findings: readonly PreflightFinding[],
   people: Pick<ParticipantInteraction, 'say'>,
@@ -175,6 +176,6 @@ export async function confirmProceedWithoutCustodianTokens(
   if (problem === undefined) return findings;
   for (const line of explain(problem)) people.say(line);
   if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
-  const confirmed = `the administrator confirmed that custodians have their own credentials or get tickets by hand (${problem.message})`;
+  const confirmed = `the administrator confirmed that custodians have their own credentials or get Vault tokens (tickets) by hand (${problem.message})`;
   return findings.map((one) => (one === problem ? passedCheck(CUSTODIAN_TOKENS_FINDING_CODE, confirmed) : one));
 }

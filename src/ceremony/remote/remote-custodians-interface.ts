@@ -9,25 +9,29 @@ export interface EncryptedCustodianTokens {
   readonly tickets: { readonly holder: string; readonly ciphertext: string }[];
 }
 
-/** The state of the latest invitation, as the custodians are told it. */
+/** The latest invitation's progress, as reported to the custodians. */
 export type CeremonyInvitationProgress = Pick<CeremonyStatusMessage, 'state' | 'received' | 'turns' | 'refused'>;
 
 /**
- * The way to custodians who take part from their own machines, as a ceremony sees it: invitations go out, receipts
- * come in. No share takes it.
+ * The ceremony's channel to remote custodians: it sends invitations and receives receipts. It never carries a plaintext
+ * share.
  */
 export interface RemoteCustodians {
   readonly key: CeremonySessionSigningKey;
   /** Set by the first invitation that needs tickets. */
   tickets?: EncryptedCustodianTokens | undefined;
-  /** Hands out an invitation, with the words that people compare. */
+  /** Publishes an invitation and shows its verification words. */
   invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void>;
   report(progress: CeremonyInvitationProgress): Promise<void>;
   /**
-   * The next line that was handed in, by any channel; undefined when none came within `patience` milliseconds,
-   * and null when people say that none will come. @throws QuorateError `cancelled`.
+   * Returns the next line received on any channel: undefined if none arrives within `patience` milliseconds, null if
+   * the administrator stops waiting.
+   * @throws QuorateError `cancelled`.
    */
   next(patience: number): Promise<string | undefined | null>;
-  /** The fingerprint (`SHA256:...`) of the SSH key that signed this receipt; undefined when none did. */
+  /**
+   * Returns the fingerprint (`SHA256:...`) of the SSH key that signed the receipt; undefined if the signature is
+   * invalid.
+   */
   signer(receipt: CustodianReceipt): Promise<string | undefined>;
 }

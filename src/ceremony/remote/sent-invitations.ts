@@ -1,18 +1,18 @@
 import type { RecordLine } from '../record/events.ts';
 
-/** The record's name for an invitation that was handed out. */
+/** The code of the `check` event that records a sent invitation. */
 export const INVITATION_SENT_RECORD_CODE = 'invitation';
 
-/** An invitation that this ceremony has handed out, in this session or one before. */
+/** An invitation that this ceremony has sent, in this session or an earlier one. */
 export interface SentCeremonyInvitation {
   readonly digest: string;
   readonly give: string;
-  /** The id of the step. */
+  /** The step's ID. */
   readonly step: string;
   readonly nonce: string;
-  /** Whose seal it was about; empty for the cluster's own. */
+  /** The namespace whose seal it concerns; empty for the cluster's seal. */
   readonly namespace: string;
-  /** Its place in the record. */
+  /** The index of its line in the record. */
   readonly index: number;
 }
 

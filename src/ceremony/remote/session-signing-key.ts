@@ -4,8 +4,8 @@ import { canonicalJson } from '../record/line-format.ts';
 
 /**
  * The Ed25519 key with which one `ceremony run` or `ceremony resume` signs its invitations and status messages. The
- * words that people compare cover the public key, so one comparison authenticates every later message. The private key
- * exists only in that process's memory: a resumed ceremony has a new key and new words.
+ * verification words cover the public key, so one comparison authenticates every later message. The private key exists
+ * only in that process's memory: a resumed ceremony has a new key and new words.
  */
 
 export const ceremonySessionSignatureSchema = v.strictObject({

@@ -2,13 +2,13 @@ import { sha256 } from '../record/line-format.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 
 /**
- * Lets only as many custodians send a share as the threshold needs, when more agree at the same moment. A Raft peer
- * that is joining looks sealed and counts from zero, so it would keep a surplus share in memory after it has opened
- * (OpenBao 2.7.2). Turns only order the custodians and protect nothing, so a request is not signed.
+ * Limits submissions to the number of shares still needed, when more custodians consent at once. A joining Raft peer
+ * appears sealed and counts from zero, so it would keep a surplus share in memory after unsealing (OpenBao 2.7.2).
+ * Turns only order the custodians and are not a security control, so requests are unsigned.
  */
 
 const PREFIX = 'quorate-ready:';
-/** The ending of a request's file in a shared folder. */
+/** The file name suffix of a turn request in a shared folder. */
 export const SHARE_QUEUE_REQUEST_FILE_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
@@ -34,16 +34,17 @@ export class ShareSubmissionQueue {
     return [...this.#grantedAt.keys()];
   }
 
-  /** Ignores a request for another invitation. */
+  /** Queues a turn request. Ignores one for another invitation. */
   request(line: string): void {
     const name = this.#custodians.get(line.trim());
     if (name !== undefined && !this.#grantedAt.has(name)) this.#waiting.add(name);
   }
 
   /**
-   * Grants turns in the order of the requests.
-   * @param answered the custodians whose receipts have arrived, and `missing` the number of shares that they lack.
-   * @returns whether it granted one.
+   * Grants turns in request order.
+   * @param answered the custodians whose receipts have arrived.
+   * @param missing the number of shares still needed.
+   * @returns whether any turn was granted.
    */
   grant(answered: readonly string[], missing: number, now = Date.now()): boolean {
     const pending = [...this.#grantedAt].filter(([name, at]) => !answered.includes(name) && now - at < TURN_TIMEOUT_MS);

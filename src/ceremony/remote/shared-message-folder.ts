@@ -7,10 +7,10 @@ import { writeNewFileWithCallback, readTextFile } from '../../core/files/files.t
 
 /** The files of a folder that the administrator and the custodians share. None of them contains a secret. */
 
-/** A file without a final newline that has not changed for this long is not still being copied. */
+/** A file without a final newline is assumed to be fully copied once it is unchanged for this long. */
 const SETTLED_AFTER_MS = 5000;
 
-/** Writes one line in one step. Every user who may read the folder may read the file. */
+/** Writes a one-line file atomically. Every user who may read the folder may read the file. */
 export async function writeExchangeFolderFile(folder: string, name: string, line: string): Promise<string> {
   const path = join(folder, name);
   const temporary = join(folder, `.${randomBytes(6).toString('hex')}.new`);
@@ -30,7 +30,7 @@ export async function writeExchangeFolderFile(folder: string, name: string, line
   }
 }
 
-/** Lists the files with one of these endings. A folder that is unavailable, such as an unmounted share, has none. */
+/** Lists the files with one of these suffixes. Returns none for an unavailable folder, such as an unmounted volume. */
 export async function listExchangeFolderFiles(
   folder: string,
   ...endings: readonly string[]
@@ -42,7 +42,7 @@ export async function listExchangeFolderFiles(
     .map((name) => join(folder, name));
 }
 
-/** Returns undefined for a file that is still being copied, is gone, or is not a regular text file. */
+/** Reads a message file. Returns undefined if it is still being copied, is missing, or is not a regular text file. */
 export async function readExchangeFolderFile(path: string): Promise<string | undefined> {
   try {
     const file = await stat(path);

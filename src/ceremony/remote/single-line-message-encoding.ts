@@ -1,18 +1,18 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 
-/** A line is pasted into a chat, and an unpacked document held in memory: neither is large. */
+/** Size limits: the line is pasted into a chat, and the decoded document is held in memory. */
 const MAX_LINE_CHARACTERS = 256 << 10;
 const MAX_DECODED_BYTES = 1 << 20;
 
 /**
- * One line of text that people paste and send as a file: `KIND:` and the packed text in base64url, which no chat
- * program breaks or beautifies.
+ * Encodes text as one line to paste or send as a file: `KIND:` and the deflated text in base64url, which chat programs
+ * do not reformat.
  */
 export function encodePasteableMessage(kind: string, text: string): string {
   return `${kind}:${deflateRawSync(Buffer.from(text)).toString('base64url')}`;
 }
 
-/** The text of a line, blanks and line breaks from a paste left out; undefined when it is no such line. */
+/** Decodes such a line, ignoring whitespace added by pasting. Returns undefined if the line is not valid. */
 export function decodePasteableMessage(kind: string, line: string): string | undefined {
   if (line.length > MAX_LINE_CHARACTERS) return undefined;
   const [, packed] = new RegExp(`^${kind}:([A-Za-z0-9_-]+)$`).exec(line.replaceAll(/\s/g, '')) ?? [];
@@ -25,7 +25,7 @@ export function decodePasteableMessage(kind: string, line: string): string | und
   }
 }
 
-/** What a document says; undefined where it is none. */
+/** Parses JSON. Returns undefined for missing or invalid text. */
 export function parseJsonOrUndefined(text: string | undefined): unknown {
   try {
     return text === undefined ? undefined : JSON.parse(text);

@@ -26,8 +26,8 @@ import { mayShareCountTowardThreshold, type CustodianReceiptBody } from './custo
 const POLL_INTERVAL_MS = 500;
 
 /**
- * Has custodians who are not in the room give their shares to every sealed peer themselves. Peers that come later (a
- * Raft peer joins once the first is unsealed) are asked for in another invitation.
+ * Has remote custodians submit their shares directly to every sealed peer. Peers that appear later (a Raft peer joins
+ * once the first is unsealed) get another invitation.
  */
 export async function unsealRemotely(
   run: CeremonyContext,
@@ -39,7 +39,7 @@ export async function unsealRemotely(
   const all = [...peers, ...(options.absent ?? [])].map(({ peer }) => peer);
   const survey = (): Promise<readonly PeerStatus[]> => fetchPeerStatuses(all, { signal: run.signal });
   let stopped = false;
-  // Peers that took their last share and began to join: they are not asked for again.
+  // Peers that reached their threshold and began to join. They get no further invitation.
   const opening = new Set<string>();
   for (let waited = 0; !stopped;) {
     const surveys = await survey();
@@ -52,7 +52,7 @@ export async function unsealRemotely(
         wants(seal) === undefined,
     );
     if (sealed.length === 0) {
-      // Only peers that this ceremony has seen are waited for; those that were away from the start are what is left.
+      // Wait only for peers that this ceremony has seen. Those unreachable from the start are reported as failures.
       const joining = surveys.some(
         ({ peer, state }) => state === 'uninitialised' && peers.some((one) => one.peer === peer),
       );
@@ -84,7 +84,10 @@ export async function unsealRemotely(
   return surveys.filter((one) => !isPeerUnsealed(one)).map((one) => describeStillSealedPeer(one, wants, opening));
 }
 
-/** A share that reaches a peer while it joins stays in its memory, and an unsealed peer refuses a reset. */
+/**
+ * Reports surplus shares. A share that reaches a joining peer stays in its memory, and an unsealed peer refuses a
+ * reset.
+ */
 async function reportSurplusShares(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<void> {
   for (const { peer } of surveys.filter((one) => isPeerUnsealed(one) && (one.seal?.progress ?? 0) > 0)) {
     const text = `${peer.name} is unsealed but still holds a surplus share in memory: restart it to clear the share`;
@@ -93,7 +96,10 @@ async function reportSurplusShares(run: CeremonyContext, surveys: readonly PeerS
   }
 }
 
-/** That of an invitation from before an interruption, where the servers still count all the shares in its receipts. */
+/**
+ * Reuses the nonce from before an interruption if the servers still count all shares in its receipts; else makes a new
+ * one.
+ */
 async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStatus[]): Promise<string> {
   const standing = findResumableOperationNonce(run, 'unseal');
   const counted = Math.max(...sealed.map(({ seal }) => seal?.progress ?? 0));
@@ -103,7 +109,7 @@ async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStat
     );
     if (kept.length <= counted) return standing;
     run.people.say(
-      '  The peers have fewer shares than the custodians reported. All shares must be submitted again to the sealed peers.',
+      '  The peers count fewer submitted shares than the custodians reported. All shares must be submitted again to the sealed peers.',
     );
   }
   return randomBytes(16).toString('hex');
@@ -124,7 +130,10 @@ function describeStillSealedPeer(
     : { peer: peer.name, why: odd, otherShares: true };
 }
 
-/** Over when all that were asked for are open, or some stay shut long after enough were given. */
+/**
+ * Returns a poller that reports `over` when all named peers are unsealed, or some remain sealed `patience` milliseconds
+ * after enough shares were submitted.
+ */
 export function createUnsealProgressPoller(
   survey: () => Promise<readonly PeerStatus[]>,
   names: readonly string[],
@@ -135,12 +144,12 @@ export function createUnsealProgressPoller(
     const asked = (await survey()).filter(({ peer }) => names.includes(peer.name));
     const needed = Math.max(...asked.map(({ seal }) => seal?.threshold ?? 0));
     const progress = Math.max(0, ...asked.map((one) => (isPeerUnsealed(one) ? needed : (one.seal?.progress ?? 0))));
-    // A Raft follower that joins says 0 after its last share: only a receipt tells that a set was wrong.
+    // A joining Raft follower reports 0 after its last share, so only a receipt shows that a set was rejected.
     const counted = Math.max(top, progress);
     const given = held.filter(mayShareCountTowardThreshold).length;
     if (counted > top || given > receipts) last = Date.now();
     [top, receipts] = [counted, given];
-    // A peer that was restarted has forgotten what it was given before, and only another invitation helps.
+    // A restarted peer has lost its unseal progress, and needs another invitation.
     const stuck = given >= needed && Date.now() - last > patience;
     return {
       counted,

@@ -5,19 +5,19 @@ import { listSentCeremonyInvitations } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyScriptInInvitation } from './invitation.ts';
 import type { CustodianReceipt, CustodianReceiptBody } from './custodian-receipt.ts';
 
-/** Someone whose receipt counts, and what is known of their share. */
+/** A custodian whose receipts are accepted, and their share's details if known. */
 export interface AuthorisedReceiptSigner {
   readonly holder: string;
   /** The fingerprint of their SSH key, `SHA256:...`. */
   readonly ssh?: string | undefined;
-  /** Of the share that is wanted, where it is known beforehand. */
+  /** The requested share, if it is known in advance. */
   readonly share?: { readonly x: string; readonly fingerprint: string };
 }
 
 /**
- * Whether a receipt is for exactly this: this ceremony, script, step and nonce, one of the invitations that were handed
- * out, and a signature by the key that the roster has for that custodian.
- * @param key the key that signed, as the signature's check told; undefined when it did not hold.
+ * Checks that a receipt matches this ceremony, script, step and nonce, answers an invitation that was sent, and is
+ * signed by the custodian's key in the roster.
+ * @param key the fingerprint of the signing key; undefined if the signature is invalid.
  * @throws QuorateError `signature-invalid`, `receipt-mismatch`, `receipt-duplicate`.
  */
 export function verifyCustodianReceipt(
@@ -42,7 +42,7 @@ export function verifyCustodianReceipt(
   const mismatch = findFirstMismatch(run, invitation, body);
   if (mismatch !== undefined) {
     throw new QuorateError('receipt-mismatch', `${body.custodian}'s receipt is for another ${mismatch}`, {
-      hint: "The custodian's signed receipt or its invitation is out of date. Send the custodian the newest invitation.",
+      hint: 'The custodian responded to an outdated invitation, or sent an old receipt. Send the custodian the newest invitation.',
     });
   }
   const { share } = signer;
@@ -64,8 +64,8 @@ export function verifyCustodianReceipt(
 }
 
 /**
- * Whether a receipt is for an invitation of this ceremony that is over, signed by whom it names, and not kept yet:
- * whoever ran the ceremony was away when it came. It tells what happened, and counts for nothing any more.
+ * Reports whether a receipt answers an earlier invitation of this ceremony, is signed by its custodian, and is not yet
+ * saved, as when it arrived during an interruption. Such a receipt is evidence, but no longer counts.
  */
 export function isReceiptForEarlierInvitation(
   run: Pick<CeremonyContext, 'events'>,
@@ -82,7 +82,7 @@ export function isReceiptForEarlierInvitation(
   return key !== undefined && signers.some(({ holder, ssh }) => ssh === key && holder === body.custodian);
 }
 
-/** Whether the receipt says of its invitation what was recorded when that was handed out. */
+/** Reports whether the receipt's invitation details match those recorded when the invitation was sent. */
 function matchesSentInvitation(
   { events }: Pick<CeremonyContext, 'events'>,
   { invitation, give, step, nonce }: CustodianReceiptBody,
@@ -99,12 +99,12 @@ function findFirstMismatch(
 ): string | undefined {
   if (body.ceremony !== invitation.ceremony) return 'ceremony';
   if (body.script !== hashCeremonyScriptInInvitation(invitation)) return 'script';
-  // A resumed ceremony may ask for the same in a later step: then the nonce is the same.
+  // A resumed ceremony may repeat a request in a later step, with the same nonce.
   if (body.give !== task.give) return 'step';
   if (body.nonce !== task.nonce) return body.step === invitation.step.id ? 'nonce' : 'step';
   if (body.round !== round) return 'round of shares';
   if (!matchesSentInvitation(run, body)) return 'invitation';
-  // Of a namespace the leader takes the shares, whichever it is.
+  // A namespace's shares go to whichever node is active, so the receipt names the namespace.
   const names = new Set([...run.cluster.peers.map(({ name }) => name), run.cluster.namespace]);
   return body.said.every(({ peer, answer }) => answer === 'elsewhere' || names.has(peer)) ? undefined : 'cluster';
 }

@@ -8,9 +8,14 @@ import { collectRemoteShares, type ShareCollectionStatus } from './collect-share
 import { findResumableOperationNonce } from './create-invitation.ts';
 import type { CustodianReceiptBody } from './custodian-receipt.ts';
 
-/** Shares that no server sees: each is looked at on its holder's machine, and the receipt says what was found. */
+/**
+ * Checks that send no share to a server: each share is checked on its holder's machine, and the receipt has the result.
+ */
 
-/** A threshold of custodians compare their share with the roster. @returns who did, by their x; fewer when nobody else will. */
+/**
+ * Has a threshold of custodians compare their share with the roster.
+ * @returns their names by x-coordinate; fewer if the administrator stops waiting.
+ */
 export async function verifySharesRemotely(
   run: CeremonyContext,
   remote: RemoteCustodians,
@@ -25,14 +30,14 @@ export async function verifySharesRemotely(
   return new Map(receipts.map(({ x, custodian }) => [x, custodian]));
 }
 
-/** An issued share, and the message that it is in. */
+/** An issued share, with its encrypted message. */
 interface EncryptedShareToVerify extends Omit<ShareAwaitingDecryptionTest, 'taken'> {
   readonly ciphertext: Uint8Array;
   /** The fingerprint of the custodian's SSH key. */
   readonly ssh?: string | undefined;
 }
 
-/** All of these custodians decrypt their share; each receipt that is a right proof is given to `accept`. */
+/** Has each of these custodians decrypt their share, and passes each valid proof to `accept`. */
 export async function collectRemoteDecryptionProofs(
   run: CeremonyContext,
   remote: RemoteCustodians,
@@ -40,7 +45,7 @@ export async function collectRemoteDecryptionProofs(
   accept: (proof: CustodianReceiptBody & { readonly proof: object }) => Promise<void>,
 ): Promise<void> {
   const left = new Map(issued.map((one) => [one.name, one]));
-  // A receipt names the message that was decrypted: one for an invitation from before an interruption counts.
+  // A receipt identifies the decrypted message, so one for an invitation from before an interruption still counts.
   let standing = findResumableOperationNonce(run, 'proof');
   while (left.size > 0) {
     const open = [...left.values()];
@@ -87,14 +92,14 @@ function countReceipts(held: readonly CustodianReceiptBody[], needed: number): S
   return { counted: held.length, needed, over: held.length >= needed, peers: [] };
 }
 
-/** An issued share whose holder is to prove that they can read it. */
+/** An issued share whose holder must prove that they can decrypt it. */
 export interface ShareAwaitingDecryptionTest {
   readonly name: string;
-  /** Below the ceremony's folder. */
+  /** Relative to the ceremony's folder. */
   readonly file: string;
-  /** The only share of a 1 of 1. */
+  /** True for the only share of a 1-of-1 split. */
   readonly single: boolean;
-  /** x-coordinates that others have proved, and whose they are. */
+  /** The holders of the shares already verified, by x-coordinate. */
   readonly taken: ReadonlyMap<string, string>;
   readonly generation: number;
 }

@@ -7,8 +7,8 @@ import { renderRoster } from './roster.ts';
 import { CLUSTER_NAME_PATTERN, rosterEntrySchema, type Roster, type RosterEntry } from './schema.ts';
 
 /**
- * What a custodian of a living cluster hands to the administrator: that they hold a share, told by its fingerprint.
- * Nothing in it is secret, and nothing is proved by it until a drill has covered the share.
+ * A claim: the fingerprint of a share that a custodian of an existing cluster holds, sent to the administrator. It
+ * contains no secrets, and is unverified until a drill has tested the share.
  */
 const claim = v.strictObject({
   'cluster': v.pipe(
@@ -20,14 +20,14 @@ const claim = v.strictObject({
     rosterEntrySchema,
     v.check(
       (entry) => entry.status === 'claimed',
-      'the status in an enrollment claim file must be `claimed`; only a ceremony can set `proved`',
+      'the share status in an enrollment claim file must be `claimed` (not yet verified); only a ceremony can set `proved`',
     ),
   ),
 });
 
 type Claim = v.InferOutput<typeof claim>;
 
-/** A claim on `share`. The share is not kept. */
+/** Creates a claim for `share`. The share is not retained. */
 export function createCustodianEnrollment(
   share: Share,
   who: {
@@ -51,7 +51,10 @@ export function createCustodianEnrollment(
   });
 }
 
-/** @throws QuorateError `document-invalid`; `file` is the name that messages use. */
+/**
+ * Parses a claim file; `file` names it in messages.
+ * @throws QuorateError `document-invalid`.
+ */
 export function parseCustodianEnrollmentFile(text: string, file: string): Claim {
   return parseYamlDocument(text, claim, { file });
 }
@@ -63,10 +66,10 @@ export function renderCustodianEnrollmentFile(one: Claim): string {
 }
 
 /**
- * The roster with these claims in it, for review. What is there is never changed: a holder or an x that the
- * roster has already is a fault, except the very same entry.
- * @throws QuorateError `cluster-mismatch`; `share-duplicate` (two claims on one x, or a holder with two shares);
- *   `roster-invalid` when there are more claims than shares left to list.
+ * Returns the roster with these claims added, for review. Existing entries never change: a holder or x-coordinate that
+ * is already listed is an error, unless the entry is identical.
+ * @throws QuorateError `cluster-mismatch`; `share-duplicate` (two claims with one x-coordinate, or a holder with two
+ * shares); `roster-invalid` if there are more claims than unlisted shares.
  */
 export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Claim[]): Roster {
   const shares: RosterEntry[] = [...roster.shares];
@@ -88,9 +91,9 @@ export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Clai
   if (unlisted < 0) {
     throw new QuorateError(
       'roster-invalid',
-      `${roster.cluster} has ${roster.unlisted ?? 0} shares that are not in its roster, but the enrollment claim files add ${added}`,
+      `${roster.cluster} has ${roster.unlisted ?? 0} shares that are not in its roster, but the custodians' enrollment claim files add ${added} shares`,
       {
-        hint: 'Check that every claim file is for this cluster and its current shares, and that `unlisted` in the roster is correct.',
+        hint: "Check that every custodian's claim file is for this cluster and its current shares, and that `unlisted` in the roster (the number of shares not yet enrolled) is correct.",
       },
     );
   }
@@ -103,7 +106,10 @@ export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Clai
   return merged;
 }
 
-/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeEnrollmentsIntoRoster`. */
+/**
+ * Creates an existing cluster's first roster from claims.
+ * @throws QuorateError as `mergeEnrollmentsIntoRoster`.
+ */
 export function createRosterFromEnrollments(
   claims: readonly Claim[],
   cluster: { readonly shares: number; readonly threshold: number; readonly seal: Roster['seal'] },

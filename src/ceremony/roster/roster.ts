@@ -5,7 +5,10 @@ import { readTextFile } from '../../core/files/files.ts';
 import { matchesShareFingerprint, type Share } from '../shares/share.ts';
 import { type PreviousRosterEntry, type Roster, type RosterEntry, rosterSchema } from './schema.ts';
 
-/** @throws QuorateError `document-invalid` with every fault; `file` is the name that messages use. */
+/**
+ * Parses a roster; `file` names it in messages.
+ * @throws QuorateError `document-invalid`, listing every problem.
+ */
 export function parseRoster(text: string, file: string): Roster {
   return parseYamlDocument(text, rosterSchema, { file });
 }
@@ -16,15 +19,15 @@ export async function loadRoster(path: string): Promise<Roster> {
 }
 
 /**
- * The file's text. The same roster gives the same bytes, in the order of the schema, because people sign them.
- * @throws QuorateError `roster-invalid` when `roster` breaks a rule of the schema.
+ * Renders the roster file. The output is deterministic, in schema order, because custodians sign its bytes.
+ * @throws QuorateError `roster-invalid` if `roster` violates the schema.
  */
 export function renderRoster(roster: Roster): string {
   const checked = v.safeParse(rosterSchema, roster);
   if (!checked.success) {
     throw new QuorateError('roster-invalid', `invalid roster for ${roster.cluster}: ${checked.issues[0].message}`);
   }
-  // The schema gives its members in their order.
+  // The parsed output has its keys in schema order.
   const { cluster, generation, unlisted, previous = [] } = checked.output;
   const left = {
     unlisted: unlisted === 0 ? undefined : unlisted,
@@ -44,14 +47,14 @@ export function renderRoster(roster: Roster): string {
 type Identity =
   | { readonly kind: 'current'; readonly entry: RosterEntry }
   | { readonly kind: 'old'; readonly entry: PreviousRosterEntry }
-  /** `like` holds the listed share with the same x, if one has it: then a typing error is likely. */
+  /** `like` is the listed share with the same x-coordinate, if any, which suggests a typing error. */
   | { readonly kind: 'unknown'; readonly like?: RosterEntry };
 
-/** Whose share this is, by its fingerprint alone. */
+/** Looks a share up in the roster by its fingerprint. */
 export function identifyShare(roster: Roster, share: Share): Identity {
   const entry = roster.shares.find((one) => one.x === share.x && matchesShareFingerprint(share, one.fingerprint));
   if (entry !== undefined) return { kind: 'current', entry };
-  // The latest first: a share can be met again only where a roster was put together from copies.
+  // Newest first. A share can be listed twice only if the roster was assembled from copies.
   const old = (roster.previous ?? [])
     .toSorted((a, b) => b.generation - a.generation)
     .find((one) => one.x === share.x && matchesShareFingerprint(share, one.fingerprint));
@@ -61,9 +64,9 @@ export function identifyShare(roster: Roster, share: Share): Identity {
 }
 
 /**
- * The roster after a rotation: `shares` are the new ones, and today's join those that are recognised as old.
- * @throws QuorateError `roster-invalid` when today's roster has unlisted shares that nobody would recognise later
- *   and `options.leaveUnlisted` is not set, or when the new shares break a rule.
+ * Returns the roster after a rotation: `shares` become current, and the current shares move to `previous`.
+ * @throws QuorateError `roster-invalid` if the roster has unlisted shares, which could not be recognised later, and
+ * `options.leaveUnlisted` is not set; or if the new shares violate the schema.
  */
 export function createRosterForNewShares(
   roster: Roster,
@@ -93,7 +96,7 @@ export function createRosterForNewShares(
   return next;
 }
 
-/** The same roster with these holders' shares proved at `time` (a drill covered them). */
+/** Returns the roster with these holders' shares marked as proved at `time`, as after a drill. */
 export function markSharesVerified(roster: Roster, holders: readonly string[], time: Date): Roster {
   const at = time.toISOString();
   return {
@@ -104,14 +107,14 @@ export function markSharesVerified(roster: Roster, holders: readonly string[], t
   };
 }
 
-/** Whether a roster that a ceremony has made may take the place of one that is there: it is of the same cluster, and not older. */
+/** Reports whether `next` may replace `there`: it must be for the same cluster, and not older. */
 export function canReplaceRoster(next: Roster, there: Roster): boolean {
   if (next.cluster !== there.cluster) return false;
   if (next.generation !== there.generation) return next.generation > there.generation;
   return getLastShareVerificationTime(next) >= getLastShareVerificationTime(there);
 }
 
-/** Returns when a share was last proved, in milliseconds since 1970. */
+/** Returns the latest verification time of the current shares, in Unix milliseconds; 0 if all are only claimed. */
 export function getLastShareVerificationTime({ shares }: Roster): number {
   return Math.max(0, ...shares.map((one) => Date.parse(one['proved-at'] ?? '') || 0));
 }

@@ -5,12 +5,12 @@ import { renderRoster } from './roster.ts';
 import type { Roster } from './schema.ts';
 import { sha256 } from '../record/line-format.ts';
 
-/** In the folder of the ceremony's record. */
+/** Relative to the ceremony's folder. */
 export const ROSTER_FILE = 'roster.yaml';
 
 /**
- * Puts the roster beside the record, which keeps its digest. In one step: an interruption leaves none, or a whole one
- * that is the same when it is made again.
+ * Saves the roster beside the record, and records its digest. The write is atomic: an interruption leaves either no
+ * file, or a complete one that a retry reproduces.
  */
 export async function saveRosterInRecordFolder(
   run: Pick<CeremonyContext, 'folder' | 'record'>,

@@ -2,13 +2,13 @@ import * as v from 'valibot';
 import { slugifyPersonName, personNameSchema } from '../engine/ceremony-script-schema.ts';
 
 /**
- * The roster's file: who holds which share of a cluster, by what each share is recognised, and how that is known.
- * People review and commit it; nothing in it is secret.
+ * The roster file lists the holder, fingerprint and verification status of each share of a cluster. It is reviewed and
+ * committed, and contains no secrets.
  */
 
 const MAX_SHARES = 255;
 
-/** A cluster as quorate.yaml calls it; for the shares of a namespace with that behind it: `prod-eu/team/a`. */
+/** A cluster's name in quorate.yaml, optionally followed by a namespace path: `prod-eu/team/a`. */
 export const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63})*$/;
 
 const whole = v.pipe(v.number(), v.integer(), v.minValue(1));
@@ -40,7 +40,7 @@ const entries = {
   /** The OpenPGP key that the share was encrypted to, and the SSH key that its holder signs with. */
   'pgp': v.optional(pgp),
   'ssh': v.optional(ssh),
-  /** `proved`: a server issued it to this holder, or a drill has covered it. `claimed`: its holder says so. */
+  /** `proved`: a server issued the share to this holder, or a drill tested it. `claimed`: only the holder says so. */
   'status': v.picklist(['proved', 'claimed']),
   'proved-at': v.optional(utc),
 };
@@ -48,7 +48,7 @@ const entry = v.pipe(
   v.strictObject(entries),
   v.check(
     (one) => (one.status === 'proved') === (one['proved-at'] !== undefined),
-    '`proved-at` is required when `status` is `proved`, and not allowed when it is `claimed`',
+    "`proved-at` is required when a share's `status` is `proved`, and not allowed when it is `claimed`",
   ),
 );
 
@@ -63,12 +63,12 @@ const roster = v.pipe(
     'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
     'generation': whole,
     'threshold': whole,
-    /** Which key the shares are of: the unseal key of a Shamir seal, or the recovery key of an auto-unseal seal. */
+    /** The key that the shares split: the unseal key of a Shamir seal, or the recovery key of an auto-unseal seal. */
     'seal': v.optional(v.picklist(['shamir', 'recovery']), 'shamir'),
     'shares': v.pipe(v.array(entry), v.minLength(1), v.maxLength(MAX_SHARES)),
-    /** Shares of the cluster whose holders have not enrolled yet. */
+    /** The number of shares whose holders have not enrolled yet. */
     'unlisted': v.optional(v.pipe(v.number(), v.integer(), v.minValue(0))),
-    /** Shares of earlier generations, so that they are recognised. */
+    /** Shares of earlier generations, kept so that they can be recognised. */
     'previous': v.optional(v.array(old)),
   }),
   v.forward(
@@ -113,7 +113,7 @@ export type RosterEntry = v.InferOutput<typeof entry>;
 export type PreviousRosterEntry = v.InferOutput<typeof old>;
 export type Roster = v.InferOutput<typeof roster>;
 
-/** How many shares the cluster has in all, listed or not. */
+/** Returns the cluster's total number of shares, listed or not. */
 export function countShares(one: {
   readonly shares: readonly unknown[];
   readonly unlisted?: number | undefined;

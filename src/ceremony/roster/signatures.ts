@@ -8,19 +8,19 @@ import { decodeText } from '../../core/text-encoding.ts';
 import { parseRoster } from './roster.ts';
 import type { Roster } from './schema.ts';
 
-/** What a signature over a roster is for (SSHSIG): one made for a record is void here, and the other way round. */
+/** The SSHSIG namespace of rosters. It keeps roster and record signatures from being interchangeable. */
 const ROSTER_NAMESPACE = 'quorate-roster';
 
-/** `roster.signatures/GENERATION` next to the roster, with one `NAME.sig` a signer. */
+/** Returns `roster.signatures/GENERATION` beside the roster, which holds one `NAME.sig` per signer. */
 export function getRosterSignatureFolder(rosterPath: string, generation: number): string {
   const name = basename(rosterPath).replace(/\.ya?ml$/, '');
   return join(dirname(rosterPath), `${name}.signatures`, generation.toString());
 }
 
 /**
- * Signs the roster's file as it is and puts the signature next to it; the path of the signature.
- * Check it with `ssh-keygen -Y verify -f ALLOWED_SIGNERS -I NAME -n quorate-roster -s NAME.sig < roster.yaml`.
- * @throws QuorateError `key-unusable`; `file-exists` when this person has signed; as `loadRoster` does.
+ * Signs the roster file's exact bytes, saves the signature beside it, and returns the signature's path.
+ * Verify it with `ssh-keygen -Y verify -f ALLOWED_SIGNERS -I NAME -n quorate-roster -s NAME.sig < roster.yaml`.
+ * @throws QuorateError `key-unusable`; `file-exists` if this person has already signed; as `loadRoster`.
  */
 export async function signRoster(
   sshKeygen: SshSigner,
@@ -45,23 +45,23 @@ export async function signRoster(
 
 interface RosterTrust {
   readonly roster: Roster;
-  /** Holders of the generation before (of its own, for generation 1) whose signatures are good. */
+  /** Holders of the previous generation (of this one, for generation 1) whose signatures are valid. */
   readonly signed: readonly string[];
-  /** Signature files that are not good, or not from one of them. */
+  /** Signature files that are invalid, or not from one of those holders. */
   readonly void: readonly string[];
-  /** How many such holders must have signed: the threshold of the generation before. */
+  /** The number of signatures required: the previous generation's threshold. */
   readonly needed: number;
   readonly trusted: boolean;
 }
 
 /**
- * Checks who signed the roster at `path`. A generation is trusted when as many custodians of the one before have
- * signed it as could have rotated the key; the first, when as many of its own have.
- * @param options.allowedSigners the checker's own file of keys (ssh-keygen(1)), in which a holder's principal is the
- *   name, or the name as a file name (`alice-example`). Keys named in a roster prove nothing by themselves.
- * @param options.before the roster of the generation before, which the checker trusts already.
- * @throws QuorateError `roster-invalid` when `before` is missing or not the generation before of the same cluster;
- *   `file-missing`; as `loadRoster` does.
+ * Verifies the signatures of the roster at `path`. A generation is trusted if a threshold of the previous generation's
+ * custodians signed it; the first generation, if a threshold of its own did.
+ * @param options.allowedSigners the verifier's own allowed signers file (ssh-keygen(1)), in which a holder's principal
+ * is their name or its slug (`alice-example`). Keys listed in a roster prove nothing by themselves.
+ * @param options.before the previous generation's roster, which the verifier already trusts.
+ * @throws QuorateError `roster-invalid` if `before` is missing or is not the same cluster's previous generation;
+ * `file-missing`; as `loadRoster`.
  */
 export async function verifyRoster(
   sshKeygen: SshKeygen,
@@ -79,7 +79,7 @@ export async function verifyRoster(
   for (const file of files) {
     const holder = signers.shares.find((one) => `${slugifyPersonName(one.holder)}.sig` === file);
     const key = holder === undefined ? undefined : await keyOf(holder.holder, join(folder, file));
-    // One key under two names is one person.
+    // A key counts once, even if it signs under two names.
     const isGood = key !== undefined && !seenKeys.has(key) && (holder?.ssh === undefined || holder.ssh === key);
     if (holder !== undefined && isGood) {
       seenKeys.add(key);
@@ -107,7 +107,7 @@ export async function verifyRoster(
   }
 }
 
-/** The roster whose holders must have signed; the one before must say of itself what this one says of it. */
+/** Returns the roster whose holders must have signed. Checks that `roster` lists all shares of `before` as previous. */
 function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster {
   if (roster.generation === 1) return roster;
   const name = `generation ${roster.generation} of ${roster.cluster}`;
@@ -121,9 +121,13 @@ function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster
       },
     );
   if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
-    throw new QuorateError('roster-invalid', `the roster given as the previous one is not the predecessor of ${name}`, {
-      hint,
-    });
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster given as the previous one must be for generation ${roster.generation - 1} of ${roster.cluster}`,
+      {
+        hint,
+      },
+    );
   if (before['cluster-id'] !== undefined && before['cluster-id'] !== roster['cluster-id'])
     throw new QuorateError(
       'roster-invalid',

@@ -3,14 +3,14 @@ import type { Share } from '../shares/share.ts';
 import { identifyShare } from './roster.ts';
 import type { Roster } from './schema.ts';
 
-/** What helps with a roster from before the last rotation. */
+/** The hint for a roster that predates the last rotation. */
 const NEWER_ROSTER =
   'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
 
-/** Whose share it is. Without a roster, or when it is let through unlisted, only that nothing speaks against it. */
+/** A share's roster entry. Has no holder or fingerprint if there is no roster, or an unlisted share was accepted. */
 export interface ShareRosterMatch {
   readonly holder?: string;
-  /** SHA-256 as the roster has it: 64 hexadecimal digits. */
+  /** The roster's SHA-256 of the share: 64 hexadecimal digits. */
   readonly fingerprint?: string;
   /** 0 when unknown. */
   readonly generation: number;
@@ -18,24 +18,23 @@ export interface ShareRosterMatch {
 
 export interface ShareValidationOptions {
   readonly roster?: Roster | undefined;
-  /** Rosters of other clusters, so that their shares are called by their name. */
+  /** Rosters of other clusters, so that errors can name a foreign share's cluster and holder. */
   readonly others?: readonly Roster[] | undefined;
-  /** Who says that the share is theirs. */
+  /** The custodian who presents the share as theirs. */
   readonly expectedHolder?: string | undefined;
-  /** The x-coordinates of the shares given before, to which this one must add something. */
+  /** The x-coordinates of the shares already submitted, to detect a duplicate. */
   readonly given?: ReadonlySet<string> | undefined;
   /**
-   * Refusals that a typed and recorded exception has overruled: a share in no roster, or one of an older generation
-   * (what a peer that missed a rotation, or a restored snapshot, wants).
+   * Errors overridden by a typed and recorded exception: a share that is in no roster, or is of an older generation
+   * (which a peer that missed a rotation, or a restored snapshot, needs).
    */
   readonly overruled?: ReadonlySet<'share-unknown' | 'share-generation'> | undefined;
 }
 
 /**
- * Decides on the custodian's side whether a share may be sent, before any server sees it.
- * Nothing is sent when this throws:
- * @throws QuorateError `cluster-mismatch` (another cluster's), `share-unknown` (in no generation of the roster),
- *   `share-generation` (an older one's), `share-owner` (somebody else's than was said), `share-duplicate`.
+ * Checks locally that a share may be sent, before any server sees it.
+ * @throws QuorateError `cluster-mismatch` (another cluster's share), `share-unknown` (in no generation of the roster),
+ * `share-generation` (an older generation), `share-owner` (not the expected holder's), `share-duplicate`.
  */
 export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const admission =
@@ -87,7 +86,10 @@ function withoutRoster(share: Share, options: ShareValidationOptions): ShareRost
   return { generation: 0 };
 }
 
-/** @param own undefined without a roster, as for a server that is named by its address. */
+/**
+ * Rejects a share that another cluster's roster lists.
+ * @param own the cluster's name; undefined without a roster, as for a server selected by address.
+ */
 function assertNotFromOtherCluster(share: Share, own: string | undefined, options: ShareValidationOptions): void {
   for (const other of options.others ?? []) {
     const identity = identifyShare(other, share);
@@ -108,20 +110,23 @@ function unknownHint(roster: Roster, like: string | undefined): string {
 }
 
 function describeLikelyCause(roster: Roster, like: string | undefined): string {
-  if (like !== undefined) return `The share has the same last byte as ${like}'s share, so check it for a typing error.`;
+  if (like !== undefined)
+    return `The share ends in the same byte (its x-coordinate) as ${like}'s share, so it may be that share with a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
   return `Check that the share is for ${roster.cluster} and not from a rehearsal on a throwaway cluster.`;
 }
 
-/** Fingerprints of shares that the roster lists as current, and that a server has refused: of an older generation. */
+/**
+ * Fingerprints of shares that the roster lists as current but a server has rejected, so their generation is outdated.
+ */
 export type RejectedShareFingerprints = ReadonlySet<string>;
 
 /**
- * The shares of a set that a server refused, where the roster lists enough of them as current: nobody has mistyped one,
- * and the server wants shares that this roster does not know.
- * @param set what is known of each share that the server counted in that attempt.
- * @returns their fingerprints; none when one of the set may have been mistyped.
+ * Returns the fingerprints of a rejected set if the roster lists all its shares, and at least a threshold, as current.
+ * Then none was mistyped, and the server needs shares that this roster does not list.
+ * @param set the roster match of each share that the server counted in that attempt.
+ * @returns an empty set if any share may have been mistyped.
  */
 export function findRejectedShareFingerprints(
   roster: Roster | undefined,
@@ -134,14 +139,14 @@ export function findRejectedShareFingerprints(
   return new Set(listed.length === set.length && listed.length >= threshold ? listed : []);
 }
 
-/** For whoever gave them. */
+/** Creates the error for shares that match the roster but were rejected by `peers`. */
 export function createOutdatedRosterError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the shares match the roster, but ${peers} rejected them`, {
-    hint: `No share is mistyped. ${NEWER_ROSTER} A peer that missed the rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
+    hint: `The cause is not a typing error. ${NEWER_ROSTER} A peer that missed a rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
   });
 }
 
-/** @throws QuorateError `share-generation` for a share that cost an attempt before. */
+/** @throws QuorateError `share-generation` if the share was part of a rejected set. */
 export function assertShareNotRejected(
   { holder, fingerprint }: ShareRosterMatch,
   dead: RejectedShareFingerprints | undefined,
@@ -149,9 +154,9 @@ export function assertShareNotRejected(
   if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
   throw new QuorateError(
     'share-generation',
-    `${holder ?? 'this custodian'}'s share was in a set that the server already rejected. Not sent.`,
+    `${holder ?? 'this custodian'}'s share is one of those that the server already rejected in an earlier attempt. Not sent.`,
     {
-      hint: `${NEWER_ROSTER} Use the share from that rotation.`,
+      hint: `${NEWER_ROSTER} Then submit the share that the rotation issued.`,
     },
   );
 }

@@ -20,34 +20,36 @@ import type { AppRoleWithRejectedCredentials } from './detect-rejected-approle.t
 import type { AdministratorSession } from './select-cluster.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
-/** Where servers write their audit log if nobody says otherwise. */
 const DEFAULT_AUDIT_LOG_PATHS = { openbao: '/var/log/openbao/audit.log', vault: '/var/log/vault/audit.log' } as const;
 
 export interface ClusterSetupPlan {
-  /** The administrator's session at the peer that leads. */
+  /** The administrator's session at the active node. */
   readonly session: PeerSession;
   readonly needs: CeremonyPrerequisites;
   readonly changes: readonly ResourceChange[];
-  /** What people have to put into the servers' configuration; empty where an audit device is there. */
+  /** The audit stanza that operators must add to OpenBao's configuration. Empty on Vault, or if a device exists. */
   readonly stanza: readonly string[];
 }
 
 interface ClusterSetupOptions {
   readonly needs: CeremonyPrerequisites;
-  /** A login for ceremonies is to be made. */
+  /** True if the ceremony AppRole is to be created. */
   readonly makesLogin: boolean;
   readonly check: boolean;
   readonly auditFile: string | undefined;
 }
 
-/** The login of ceremonies may not look at itself; that it works is shown by using it. */
+/** Lists the resources to compare. The ceremony token may not read its own AppRole; a successful login verifies it. */
 const listRequiredResources = (
   needs: CeremonyPrerequisites,
   makesLogin: boolean,
   limited: boolean,
 ): readonly VaultResource[] => [...needs.common, ...(makesLogin && !limited ? needs.login : [])];
 
-/** @throws QuorateError `denied` after the policy was shown that the login lacks. */
+/**
+ * Checks the token's capabilities.
+ * @throws QuorateError `denied` if any is missing, after printing the required policy.
+ */
 export async function assertTokenCanSetUpCluster(
   { output, signal }: CommandContext,
   { session, seal, limited }: AdministratorSession,
@@ -78,8 +80,9 @@ export async function assertTokenCanSetUpCluster(
 }
 
 /**
- * What ceremonies need on the cluster, against what is there.
- * @throws QuorateError `preflight-failed` where something else is in a place that is needed; `not-ready` without a leader.
+ * Compares the resources that ceremonies need with those on the cluster.
+ * @throws QuorateError `preflight-failed` if a different mount occupies a required path; `not-ready` without an active
+ * node.
  */
 export async function planClusterSetup(
   context: CommandContext,
@@ -116,7 +119,7 @@ async function findSingleActivePeer({ peers }: ConnectedCluster, signal: AbortSi
   );
 }
 
-/** HashiCorp Vault takes audit devices by its API, so that one can be made here. */
+/** Prompts for an audit log path on HashiCorp Vault, where audit devices can be enabled through the API. */
 async function askAuditFile(
   context: CommandContext,
   flavour: 'openbao' | 'vault',
@@ -156,8 +159,8 @@ async function findSetupChanges(
 }
 
 /**
- * Makes the changes, and leaves a secret id of the ceremony login in `secretIdFile` where there is none.
- * @returns the id of the login's role, where one was to be made.
+ * Applies the plan, and ensures that `secretIdFile`, if given, holds a secret ID of the ceremony AppRole.
+ * @returns the role ID, if `secretIdFile` is given.
  */
 export async function applyClusterSetup(
   { output, signal }: CommandContext,

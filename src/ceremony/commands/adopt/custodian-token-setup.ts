@@ -15,24 +15,24 @@ interface RemoteOptions {
   readonly answer: string | undefined;
   readonly mayAsk: boolean;
   readonly makesLogin: boolean;
-  /** The login that quorate.yaml has for ceremonies. */
+  /** The ceremony credentials configured in quorate.yaml. */
   readonly auth: AuthSettings | undefined;
 }
 
 interface TicketPrerequisites {
   readonly needs: CeremonyPrerequisites;
-  /** Lines that say what is left for people to do. */
+  /** Lines that list the remaining manual steps. */
   readonly advice: readonly string[];
 }
 
-/** Adds the ticket role to what ceremonies need, if it is wanted. A ceremony role never loses its ticket policy. */
+/** Adds the ticket role to the prerequisites, if requested. Never removes the ticket policy from a ceremony role. */
 export async function addCustodianTokenPrerequisites(
   context: CommandContext,
   { session }: AdministratorSession,
   { needs, answer, mayAsk, makesLogin, auth }: RemoteOptions,
 ): Promise<TicketPrerequisites> {
   if (answer !== 'yes' && !mayAsk && !makesLogin) return { needs, advice: [] };
-  // A refusal is reported later, with all capabilities that the administrator lacks.
+  // A denied read is reported later, with all capabilities that the administrator lacks.
   const read = async (path: string): Promise<Readonly<Record<string, unknown>>> => {
     const reply = await session.inNamespace('').request('GET', path, undefined, { signal: context.signal });
     return reply.status === 200 ? getResponseData(reply) : {};

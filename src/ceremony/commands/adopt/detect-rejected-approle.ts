@@ -5,16 +5,17 @@ import { isQuorateError } from '../../../core/errors.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { AdministratorSession } from './select-cluster.ts';
 
-/** The login that quorate.yaml has for ceremonies, where the cluster refuses it and it can be made anew. */
+/** The ceremony AppRole credentials in quorate.yaml, which the cluster rejects and adopt can recreate. */
 export interface AppRoleWithRejectedCredentials {
-  /** Kept, so that no copy of quorate.yaml has to change. */
+  /** The role ID to reuse, so that no copy of quorate.yaml has to change. */
   readonly roleId: string;
   readonly secretIdFile: string;
 }
 
 /**
- * Whether the AppRole of ceremonies was deleted, or its secret id is gone. Any other login is its owner's to mend.
- * @throws QuorateError the servers' fault when they do not answer.
+ * Detects that the ceremony AppRole was deleted or its secret ID is gone. Other credentials are left for their owner to
+ * fix.
+ * @throws QuorateError if the servers do not respond.
  */
 export async function findAppRoleWithRejectedCredentials(
   context: CommandContext,
@@ -24,7 +25,7 @@ export async function findAppRoleWithRejectedCredentials(
 ): Promise<AppRoleWithRejectedCredentials | undefined> {
   if (limited || auth?.method !== 'approle' || auth.mount !== mount) return undefined;
   const { 'role-id': roleId, 'secret-id-file': secretIdFile } = auth;
-  // A wrapped secret id opens once: to try it would use it up.
+  // A wrapped secret ID can be unwrapped only once, so testing it would consume it.
   if (secretIdFile === undefined) return undefined;
   try {
     await context.login(session.peer, auth);

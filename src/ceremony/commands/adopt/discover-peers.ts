@@ -19,22 +19,22 @@ import { checkPodsIncludeAllClusterMembers } from './kubernetes.ts';
 import type { AdministratorSession, ClusterToAdopt } from './select-cluster.ts';
 
 interface FoundPeers {
-  /** Those that quorate.yaml lacks. */
+  /** Peers that quorate.yaml lacks. */
   readonly added: readonly LocatedPeer[];
-  /** Nobody knows how to reach these. */
+  /** Peers with no known working address. */
   readonly lost: readonly UnreachablePeer[];
 }
 
 interface FindOptions {
-  /** Whether people said which addresses these are; an environment's may be a load balancer's. */
+  /** True if the addresses came from `--address`. One from the environment may be a load balancer's. */
   readonly explicit: boolean;
   readonly check: boolean;
 }
 
 /**
- * All peers of the cluster, each asked at the address that this machine will use. People are asked for those that cannot be
- * found.
- * @throws QuorateError `server-unreachable` when one is missing and there is nobody to ask.
+ * Finds all peers of the cluster, and probes each at the address that this machine will use. Prompts for the addresses
+ * of unreachable peers.
+ * @throws QuorateError `server-unreachable` if a peer is unreachable and there is no terminal.
  */
 export async function discoverPeers(
   context: CommandContext,
@@ -72,7 +72,7 @@ export async function discoverPeers(
     }
     const answer = await askAt(place);
     if (answer.usable || !answer.wrongName) return { ...answer, place };
-    // Peers often share a certificate that is for the name under which the cluster was found.
+    // Peers often share one certificate, issued for the name under which the cluster was found.
     for (const name of new Set(names)) {
       const named = { ...place, 'server-name': name };
       const again = await askAt(named);
@@ -94,7 +94,7 @@ export async function discoverPeers(
   }
   const listed = new Set(existing?.peers.map(({ address }) => address));
   const added = found.filter(({ address }) => !listed.has(address));
-  // One that quorate.yaml names, and that does not answer, is among the lost.
+  // `lost` includes unresponsive peers that quorate.yaml already lists.
   const silent = refused.filter(({ address }) => listed.has(address)).length;
   if (lost.length > silent) {
     if (check) return { added, lost };
@@ -104,7 +104,7 @@ export async function discoverPeers(
       lost: lost.filter(({ node }) => !more.some(({ name }) => name === node.name)),
     };
   }
-  // Some storage serves one server alone, which then is the whole cluster.
+  // Storage without HA serves a single server, which is then the whole cluster.
   if (complete || existing !== undefined || !(await session.peer.leader({ signal })).haEnabled) {
     return { added, lost: [] };
   }
@@ -150,7 +150,7 @@ async function promptForUnreachablePeers(
   return found;
 }
 
-/** Storage other than Raft lists only who is unsealed. */
+/** Prompts for further peers, because storage other than Raft lists only unsealed ones. */
 async function promptForMorePeers(
   { prompts, output }: CommandContext,
   known: readonly LocatedPeer[],

@@ -69,7 +69,7 @@ export async function readKubernetesOptions(
 }
 
 /**
- * Checks that the pods are the whole cluster, and warns of each pod that cannot be used now.
+ * Checks that the pods are the whole cluster, and warns about each pod that is currently unusable.
  * @throws QuorateError `cluster-mismatch`.
  */
 export async function checkPodsIncludeAllClusterMembers(

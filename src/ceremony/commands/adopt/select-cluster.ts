@@ -22,19 +22,19 @@ interface AdoptTargetOptions extends KubernetesOptionValues {
   readonly login?: string;
 }
 
-/** The cluster that is to be adopted, as far as it is known before anybody was asked. */
+/** The cluster to adopt, as known before any server is contacted. */
 export interface ClusterToAdopt {
   readonly config: Config | undefined;
-  /** The name of one that quorate.yaml has, or that somebody chose for a new one. */
+  /** The cluster's existing name in quorate.yaml, or the name chosen for a new cluster. */
   readonly name: string | undefined;
   readonly existing: ClusterConfig | undefined;
-  /** How its servers are reached; the peers are those that quorate.yaml, options or the environment name. */
+  /** The connection settings. The peers come from quorate.yaml, options or the environment. */
   readonly described: ClusterConfig;
   readonly unwritten: ConfigDraft;
 }
 
 /**
- * `--address` or the Kubernetes options, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
+ * Selects the cluster from, in order: `--address` or the Kubernetes options, quorate.yaml, the environment, a prompt.
  * @throws QuorateError `usage`, `cluster-unknown`, `document-invalid`.
  */
 export async function resolveClusterToAdopt(
@@ -114,20 +114,21 @@ async function askAddress(context: CommandContext, given: ClusterSelection): Pro
   return described;
 }
 
-/** The administrator's login, and what the server that took it says of the cluster. */
+/** The administrator's authenticated session, with the seal status of its server. */
 export interface AdministratorSession {
   readonly session: PeerSession;
   /** The peers that were known before the login. In Kubernetes these are all pods. */
   readonly peers: readonly Peer[];
   readonly seal: SealStatus & { readonly clusterId: string };
-  /** It is the login of ceremonies, which can look at most things and set up none. */
+  /** True if the session uses the ceremony credentials, which can read most resources but create none. */
   readonly limited: boolean;
 }
 
 /**
- * Logs in as people do with `bao` and `vault`, or as `--login` says. What quorate.yaml has for ceremonies is used only
- * where there is no token at hand.
- * @throws QuorateError `not-initialised`, `sealed`, `token-missing`, `denied`; the servers' fault when none answers.
+ * Logs in with the token that `bao` and `vault` would use, or as `--login` specifies. Falls back to the ceremony
+ * credentials in quorate.yaml only if there is no token.
+ * @throws QuorateError `not-initialised`, `sealed`, `token-missing`, `denied`; the connection error if no server
+ * responds.
  */
 export async function logInAsAdministrator(
   context: CommandContext,
@@ -181,12 +182,12 @@ function createNotUnsealedError(surveys: Surveys): QuorateError {
   return new QuorateError(code, message, omitUndefined({ hint }));
 }
 
-/** What a new cluster is called where nobody says it. */
+/** Returns the default name for a new cluster. */
 export function suggestClusterName(
   { config, described }: ClusterToAdopt,
   { clusterName, flavour }: SealStatus,
 ): string {
-  // The servers make up vault-cluster-1a2b3c4d where their configuration has no cluster_name.
+  // Servers generate a name such as vault-cluster-1a2b3c4d if their configuration has no cluster_name.
   const own =
     clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : sanitiseConfigName(clusterName);
   const [peer] = described.peers;

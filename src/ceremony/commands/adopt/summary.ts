@@ -8,16 +8,18 @@ export interface ClusterAdoptionOutcome {
   readonly peers: readonly { readonly name: string; readonly address: string }[];
   readonly file: { readonly path: string; readonly state: 'same' | 'new' | 'changed' };
   readonly changes: readonly { readonly path: string; readonly state: string; readonly lines: readonly string[] }[];
-  /** Whether what differed was changed, and read back. */
+  /** True if the changes were applied and read back. */
   readonly applied: boolean;
-  /** What a drill would find wrong now. */
+  /** Preflight checks that a drill would currently fail. */
   readonly left: readonly PreflightFinding[];
-  /** For the configuration of every peer. */
+  /** The audit stanza to add to every peer's configuration. */
   readonly stanza: readonly string[];
   readonly next: readonly string[];
 }
 
-/** How custodians of a cluster that lives get onto its roster, and how that is made: one command a line. */
+/**
+ * Returns the commands with which custodians of an existing cluster create claims, and the administrator merges them.
+ */
 export function buildCustodianEnrollCommands(
   cluster: string,
   { clusterId = '', shares, threshold, type }: SealStatus,
@@ -33,12 +35,12 @@ export function buildCustodianEnrollCommands(
 export const DRILL_COMMAND = 'quorate drill';
 const ADOPT_COMMAND = 'quorate adopt';
 
-/** What people read at the end: what is so, and what they have to do. */
+/** Formats the final summary: the cluster's state and the remaining manual steps. */
 export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealStatus, paint: TextColours): string[] {
   const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
   const confirmed = changes.filter(({ state }) => state !== 'same').length;
   const differing = confirmed + (file.state === 'same' ? 0 : 1);
-  // The file has a confirmation of its own, so the count repeats the number that the administrator agreed to.
+  // quorate.yaml is confirmed separately, so the count matches the number that the administrator confirmed.
   const done = [
     ...(file.state === 'same' ? [] : [`Wrote ${file.path}.`]),
     ...(confirmed === 0 ? [] : [`Applied and verified ${formatCount(confirmed, 'change', 'changes')}.`]),
@@ -51,7 +53,7 @@ export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealSt
         : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
   const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares are required' : 'recovery key shares are required'}`;
   const drill = next.at(-1) ?? DRILL_COMMAND;
-  const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It repeats these checks and offers the first drill.`;
+  const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It checks the setup again and offers to run a drill, which tests the custodians' shares.`;
   return [
     '',
     `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${holders}.`,
@@ -75,7 +77,7 @@ function formatRemainingProblem(
       'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed.';
     return [...head, ...wrapLines(how, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
   }
-  // A roster that contradicts the servers is not mended by more claims.
+  // More claims do not fix a roster that contradicts the servers.
   if (needsEnrollment === true && next.length > 1) {
     const [custodian = '', administrator = ''] = next;
     const share = seal.type === 'shamir' ? 'share' : 'recovery share';
@@ -94,7 +96,7 @@ function formatRemainingProblem(
   return [...head, ...(mend === undefined ? [] : wrapLines(mend, 80, indent))];
 }
 
-/** A command that can be copied, over several lines where it is long. */
+/** Formats a command for copying, with backslash continuations if it is long. */
 function formatCopyableCommand(command: string, indent: string): string[] {
   const parts = command.split(/ (?=--)/);
   const lines: string[] = [];

@@ -2,12 +2,12 @@ import type { AuthSettings } from '../../../config/auth-methods.ts';
 import { renderYaml } from '../../../core/documents/yaml.ts';
 import { buildYamlSnippet, type YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 
-/** The snippet that gives `cluster` this login in an existing quorate.yaml. */
+/** Builds the snippet that sets `auth` for `cluster` in an existing quorate.yaml. */
 export function buildAuthConfigSnippet(file: string, text: string, cluster: string, auth: AuthSettings): YamlSnippet {
   return buildYamlSnippet(file, text, ['clusters', cluster], 'auth', auth);
 }
 
-/** A whole quorate.yaml for a server that only the environment names. The environment's CA still applies to it. */
+/** Builds a complete quorate.yaml for a server named only by the environment. The environment's CA still applies. */
 export function buildNewQuorateYamlSnippet(
   file: string,
   cluster: string,

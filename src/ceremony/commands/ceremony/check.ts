@@ -12,7 +12,7 @@ import { sha256 } from '../../record/line-format.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
-/** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
+/** `quorate ceremony check`: reports all errors in a script, and lists the numbered steps that `run` will take. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', description: 'the ceremony script' }],
   options: {
@@ -108,9 +108,9 @@ function formatPreflightFindings(findings: readonly PreflightFinding[], paint: T
 
 const TITLE_COLUMN = 18;
 
-/** The printed script: what `run` follows, with who acts beside it, and the people's own steps in their places. */
+/** Formats the steps that `run` follows, with the acting roles beside each and the manual steps in between. */
 function formatSteps(steps: readonly CeremonyStep[], script: LoadedCeremonyScript['script']): string[] {
-  // Two roles in one step go below each other.
+  // A step with several roles gets one line per role.
   const roles = steps.map(({ who }) => who.split(/(?<=,) /));
   const widest = Math.max(0, ...roles.flat().map((role) => role.length));
   const titleWidth = 80 - TITLE_COLUMN - widest - 3;

@@ -18,7 +18,7 @@ export const command = defineCommand({
     'key': {
       value: 'FILE',
       description:
-        'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
+        'the SSH key that signs your responses (receipts): a private key, or the public key of one in ssh-agent (default: your custodian key)',
     },
     'share-file': {
       value: 'FILE',

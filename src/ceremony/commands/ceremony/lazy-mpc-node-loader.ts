@@ -3,7 +3,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { MpcNodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
 import type { CeremonyContext, MpcWalletNode, MpcWalletNodeSelector } from '../../engine/ceremony-kind.ts';
 
-/** The node is opened once, because its secret id and its PIN may be good for one use. */
+/** Returns a loader that opens the MPC node only once, because its secret ID and PIN may be single-use. */
 export function createLazyMpcNodeLoader(
   context: CommandContext,
   values: MpcNodeOptionValues,
@@ -14,7 +14,7 @@ export function createLazyMpcNodeLoader(
       import('../../../wallet/cli/load-wallet.ts'),
       import('../../../wallet/cli/load-mpc-node-config-and-keys.ts'),
     ]);
-    // A shared root is reported, and is no reason to refuse a restore.
+    // A shared root is reported, but does not prevent a restore.
     const known = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });
     const { cluster } = getShareLocation(known, node).choice;
     return {

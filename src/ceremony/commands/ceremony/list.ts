@@ -1,7 +1,7 @@
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-/** `quorate ceremony list`: the kinds of ceremony. */
+/** `quorate ceremony list`: lists the kinds of ceremony. */
 export const command = defineCommand({
   options: {},
   examples: [{ command: 'quorate ceremony list', text: 'lists the kinds of ceremony' }],

@@ -2,10 +2,10 @@ import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import { addSchemaComment } from '../../../core/documents/schema-comment.ts';
 
-/** A root-token script that sets up tickets on an existing cluster. */
+/** The name of the root-token script template that sets up tickets on an existing cluster. */
 const TICKET_SETUP = 'remote-custodians';
 
-/** `quorate ceremony new KIND`: the shipped script of a kind, to edit. */
+/** `quorate ceremony new KIND`: writes the script template of a kind, for editing. */
 export const command = defineCommand({
   arguments: [{ name: 'KIND', description: 'a ceremony kind from `quorate ceremony list`, or remote-custodians' }],
   options: {

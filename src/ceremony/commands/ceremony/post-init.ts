@@ -12,21 +12,21 @@ import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
-/** What an init leaves for the time after it. */
+/** The roster and auth settings that result from an init. */
 export interface PostInitResult {
-  /** The roster, where quorate.yaml looks for it. */
+  /** The path at which the roster was installed. */
   readonly roster?: string;
-  /** How to log in from now on. Its files are relative to quorate.yaml. */
+  /** The auth settings for later ceremonies. File paths are relative to quorate.yaml. */
   readonly auth?: AuthSettings;
-  /** The same login, ready to paste into the user's quorate.yaml. */
+  /** The same settings, ready to paste into the user's quorate.yaml. */
   readonly snippet?: YamlSnippet;
 }
 
 /**
- * Puts the roster of a new cluster or namespace where quorate.yaml looks for it, unless something is there. Nothing where
- * the ceremony was no init.
- * @param folder the ceremony's.
- * @param scriptFolder what the script's files are relative to.
+ * Copies the roster of a new cluster or namespace to the path in quorate.yaml, unless a file exists there, and returns
+ * the new auth settings. Does nothing unless the ceremony was an init.
+ * @param folder the ceremony's folder.
+ * @param scriptFolder the base of the script's relative paths.
  */
 export async function runPostInitSetup(
   context: CommandContext,
@@ -68,7 +68,7 @@ export async function runPostInitSetup(
   return { auth, snippet, ...(free ? { roster: place } : {}) };
 }
 
-/** Whether a roster has the shares of another one, in an earlier generation at least. */
+/** Reports whether the file `roster` contains all shares of `other`, in any generation. */
 async function listsSameShares(roster: string, other: string): Promise<boolean> {
   const { loadRoster } = await import('../../roster/roster.ts');
   const [text, { shares }] = await Promise.all([readTextFile(roster), loadRoster(other)]);

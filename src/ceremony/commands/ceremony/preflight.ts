@@ -7,7 +7,7 @@ import { createLazyTemporaryServerLauncher } from './temporary-vault-server-laun
 import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
-/** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
+/** Runs a ceremony's read-only preflight checks against the real cluster. */
 export async function runLivePreflight(
   context: CommandContext,
   { kind, script }: LoadedCeremonyScript,

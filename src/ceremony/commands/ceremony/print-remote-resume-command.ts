@@ -8,7 +8,7 @@ import { listParticipants } from '../../record/participants.ts';
 import { readRecord } from '../../record/read.ts';
 import { quoteShellWord } from '../../../core/shell-quote.ts';
 
-/** The steps of an init or a rotation in which custodians prove or give their new shares. */
+/** The steps of an init or a rotation in which custodians decrypt or submit their new shares. */
 const NEW_SHARE_STEPS = new Set(['prove', 'unseal', 'verify', 'cold']);
 
 /** Prints the command that resumes with remote custodians, if the ceremony stopped while it waited for new shares. */

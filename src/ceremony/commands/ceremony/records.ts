@@ -3,7 +3,7 @@ import type { PastCeremony } from '../../engine/ceremony-history.ts';
 import { formatCount, formatUtcMinute, formatRelativePath } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-/** `quorate ceremony records`: what was begun here, how it ended, and how to go on with it. */
+/** `quorate ceremony records`: lists the recorded ceremonies, their states and the commands that resume them. */
 export const command = defineCommand({
   options: {
     records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },

@@ -30,18 +30,18 @@ import {
   revokeCustodianTokensSentInInvitations,
 } from './revoke-custodian-tokens.ts';
 
-/** What people type in place of a receipt. */
+/** Words that the administrator can type to stop waiting for receipts. */
 const STOP_WORDS = new Set(['lost', 'stop']);
 
 interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'> {
   readonly folder: string;
-  /** Milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever. */
+  /** Milliseconds without a receipt after which `deadline-passed` is thrown. 0 means no limit. */
   readonly longestWaitMs: number;
 }
 
 /**
- * The administrator's end of the channels to remote custodians. Receipts come from a folder, which people may share,
- * from the cluster's mailbox, or are pasted at this terminal.
+ * The administrator's end of the channels to remote custodians. Receipts arrive in a folder, which may be shared, in
+ * the cluster's mailbox, or pasted at this terminal.
  */
 export class RemoteCustodianExchange implements RemoteCustodians {
   readonly key = createCeremonySessionSigningKey();
@@ -50,9 +50,9 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   readonly #context: CommandContext;
   readonly #programs: ExternalPrograms;
   readonly #options: ExchangeOptions;
-  /** Files that were read and could not be renamed. */
+  /** Files that were read but could not be renamed or deleted. */
   readonly #readFiles = new Set<string>();
-  /** An open `join` sends each receipt by both channels. */
+  /** The channel on which each receipt first arrived. An interactive `join` sends it on both. */
   readonly #firstChannel = new Map<string, 'folder' | 'mailbox'>();
   #quietSince = Date.now();
 
@@ -86,15 +86,15 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     output.say();
     output.say(`  invitation  ${formatRelativePath(cwd, file)}`);
     if (isFirst) {
-      row('', 'send it to each custodian, who runs on their own machine:');
+      row('', 'send the invitation to each custodian; on their machine they run:');
       row('', 'quorate ceremony join INVITATION');
-    } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches it from the cluster');
-    else row('', `send it to each custodian who cannot read ${folder}`);
+    } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches the invitation from Vault');
+    else row('', `send the invitation to each custodian who cannot read ${folder}`);
     row('words', deriveVerificationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
       row('', 'each custodian must see the same words; compare them by telephone');
       row('receipts', `if a receipt does not arrive, put it in ${folder} or paste it here (hidden)`);
-      row('', 'type "stop" if no more receipts will arrive');
+      row('', 'type "stop" if no more custodians will send a receipt');
     }
     output.say();
   }
@@ -137,8 +137,8 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   /**
-   * Tells the custodians how the ceremony has ended, and revokes their tickets.
-   * @param folder the ceremony's.
+   * Notifies the custodians of the ceremony's outcome, and revokes their tickets.
+   * @param folder the ceremony's folder.
    */
   async close(folder: string, state: 'complete' | 'stopped'): Promise<void> {
     const { output, signal } = this.#context;
@@ -146,12 +146,14 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
     await this.#broadcast.close(state, roster);
     await revokeCustodianTokensSentInInvitations({ output }, this.#options, folder);
-    // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
+    // Manually issued tickets must stay valid until a stopped ceremony is resumed.
     if (state === 'complete')
       await revokeManuallyIssuedCustodianTokens({ output }, { ...this.#options, signal }, folder);
   }
 
-  /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
+  /**
+   * Returns the next message in the folder. Renames a receipt once read, so that no session or ceremony reads it again.
+   */
   async #nextFile(): Promise<string | undefined> {
     for (const path of await listExchangeFolderFiles(
       this.#options.folder,

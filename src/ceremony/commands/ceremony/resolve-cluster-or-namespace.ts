@@ -7,11 +7,11 @@ import type { CeremonyAdminSession, CommandContext } from '../../../cli/command-
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { type ConnectedCluster, findClustersByPeerAddresses } from '../../../cli/connect-cluster.ts';
 
-/** Where a ceremony works: a cluster, or a namespace of it with a seal of its own. */
+/** The target of a ceremony: a cluster, or a sealable namespace in it. */
 export type CeremonyClusterOrNamespace = Pick<CeremonyEnvironment, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
   Required<Pick<CeremonyEnvironment, 'enter'>>;
 
-/** The cluster, or the namespace, as a ceremony sees it, with who holds which share there. Nothing is sent yet. */
+/** Resolves a ceremony's target cluster or namespace, with its rosters. Sends no request. */
 export async function resolveCeremonyClusterOrNamespace(
   context: CommandContext,
   cluster: ConnectedCluster,
@@ -36,12 +36,12 @@ export async function resolveCeremonyClusterOrNamespace(
   };
 }
 
-/** What a cluster, or a namespace in it, is called in rosters and messages. */
+/** Returns the name of a cluster or namespace as rosters and messages show it. */
 export function formatClusterOrNamespaceName(cluster: string, namespace: string | undefined): string {
   return namespace === undefined ? cluster : `${cluster}/${namespace}`;
 }
 
-/** Where quorate.yaml keeps the roster of the cluster, or of the namespace. */
+/** Returns the roster path that quorate.yaml sets for the cluster or namespace. */
 export function findConfiguredRosterFile(
   { config }: ConnectedCluster,
   namespace: string | undefined,
@@ -51,8 +51,8 @@ export function findConfiguredRosterFile(
 }
 
 /**
- * A reviewed script is for what it names, whatever the environment says.
- * @throws QuorateError `usage` when options or environment name another namespace.
+ * Ensures that a reviewed script runs only in the namespace that it names.
+ * @throws QuorateError `usage` if options or the environment name another namespace.
  */
 export function assertCeremonyScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
@@ -62,11 +62,11 @@ export function assertCeremonyScriptNamespaceMatches(cluster: ConnectedCluster, 
   });
 }
 
-/** For these there is no use in asking people first. */
+/** Errors that fail the ceremony before any participant is prompted. */
 const FATAL_SEAL_STATUS_CODES = new Set<string>(['server-unsupported', 'token-missing', 'denied']);
 
 /**
- * Where no peer tells of the namespace's seal for want of a token, or because it has none.
+ * Fails if no peer reports the namespace's seal status because a valid token is missing or the namespace has no seal.
  * @throws QuorateError `server-unsupported`, `token-missing`, `denied`.
  */
 export async function assertNamespaceSealStatusReadable(
@@ -87,7 +87,7 @@ export async function assertNamespaceSealStatusReadable(
   if (hopeless !== undefined) throw hopeless;
 }
 
-/** For servers that are named by address: the name of the place in quorate.yaml that has these addresses too. */
+/** Returns the name in quorate.yaml of a cluster selected by address, if an entry there has the same addresses. */
 export async function findConfiguredClusterNameByAddress(
   context: CommandContext,
   { config, peers }: ConnectedCluster,
@@ -100,8 +100,9 @@ export async function findConfiguredClusterNameByAddress(
 }
 
 /**
- * A place's roster, and those of all others in quorate.yaml, whose shares are then called by their name.
- * @param alias another name of the same place: its shares are not foreign.
+ * Loads the roster of a cluster or namespace, and all other rosters in quorate.yaml, so that a foreign share can be
+ * identified.
+ * @param alias another name of the same cluster or namespace, whose shares are not foreign.
  */
 export async function loadRosters(
   context: CommandContext,

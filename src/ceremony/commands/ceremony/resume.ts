@@ -6,7 +6,7 @@ import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cl
 import { defineCommand } from '../../../cli/command.ts';
 import { shareInputOptions } from '../../cli/share-sources.ts';
 
-/** `quorate ceremony resume`: asks the servers what is so, and goes on from there. */
+/** `quorate ceremony resume`: reads the servers' current state and continues the ceremony from there. */
 export const command = defineCommand({
   arguments: [{ name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" }],
   options: {
@@ -47,7 +47,7 @@ export const command = defineCommand({
       await readTextFile(join(place.folder, CEREMONY_SCRIPT_FILE)),
       CEREMONY_SCRIPT_FILE,
     );
-    // A single server was not called by a name of quorate.yaml.
+    // Options override the recorded name, which is not in quorate.yaml if the server was selected by address.
     const { login, ...choice } = pickClusterOptions(values);
     const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
     const cluster = await context.cluster({ ...servers, ...omitUndefined({ login }) });

@@ -16,7 +16,7 @@ import { upgradeLegacyLine } from '../../record/legacy-events.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
 
-/** Ends the tickets of a ceremony that is complete, where it had any; says so when it could not. */
+/** Revokes a completed ceremony's manually issued tickets, if any, and reports a failure. */
 export async function revokeManuallyIssuedCustodianTokens(
   { output }: Pick<CommandContext, 'output'>,
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
@@ -42,7 +42,9 @@ export async function revokeManuallyIssuedCustodianTokens(
   }
 }
 
-/** Revokes the tickets in a ceremony's invitations. It only warns, so that it never hides the ceremony's own result. */
+/**
+ * Revokes the tickets in a ceremony's invitations. Only warns on failure, so that the ceremony's result is not hidden.
+ */
 export async function revokeCustodianTokensSentInInvitations(
   { output }: Pick<CommandContext, 'output'>,
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
@@ -65,7 +67,10 @@ export async function revokeCustodianTokensSentInInvitations(
   }
 }
 
-/** Does not wait for an election: after an interruption the command should exit soon. */
+/**
+ * Tries each peer once and returns the accessors not revoked. Does not wait for an election, so that an interrupted
+ * command exits promptly.
+ */
 async function revokeAtAnyPeer(
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
   accessors: readonly string[],

@@ -4,7 +4,7 @@ import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../../cli/
 import { defineCommand } from '../../../cli/command.ts';
 import { shareInputOptions } from '../../cli/share-sources.ts';
 
-/** `quorate ceremony run`: a reviewed script, with the people at this terminal. */
+/** `quorate ceremony run`: runs a reviewed script with the participants at this terminal. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', description: 'the ceremony script' }],
   options: {

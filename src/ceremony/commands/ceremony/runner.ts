@@ -27,7 +27,7 @@ import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../memory-swap-warning.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
-/** What the options of a command say of how its ceremony is run. */
+/** Command-line options that control how a ceremony runs. */
 interface CeremonyRunFlags extends OptionValues<typeof hsmPinOptions> {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
@@ -41,25 +41,26 @@ interface CeremonyRunFlags extends OptionValues<typeof hsmPinOptions> {
 
 export interface CeremonyRunOptions {
   readonly loaded: LoadedCeremonyScript;
-  /** The script's file for the record, and the folder its files are relative to. */
+  /** The script's path, for the record. `scriptFolder` is the base of the script's relative paths. */
   readonly scriptFile: string;
   readonly scriptFolder: string;
   readonly cluster: ConnectedCluster;
   readonly values: CeremonyRunFlags;
-  /** Resumes the ceremony in this folder. */
+  /** The folder of a ceremony to resume. */
   readonly resume?: string;
-  /** Told the ceremony's folder as soon as there is one. */
+  /** Called with the ceremony's folder as soon as it is created. */
   readonly onFolder?: (folder: string) => void;
 }
 
-/** Where records go: what the option says, else the config, else `records` here. */
+/** Returns the records folder: from the option, else from quorate.yaml, else `./records`. */
 export async function resolveRecordsFolder(context: CommandContext, named?: string): Promise<string> {
   if (named !== undefined) return resolve(context.cwd, named);
   return (await context.config())?.records ?? resolve(context.cwd, 'records');
 }
 
 /**
- * Runs or resumes a ceremony with the people at this terminal, and says where its record is, whatever happens.
+ * Runs or resumes a ceremony with the participants at this terminal. On failure, prints the record's location and the
+ * command to resume.
  * @throws as `startCeremony` and `resumeCeremony`.
  */
 export async function runOrResumeCeremony(
@@ -78,7 +79,7 @@ export async function runOrResumeCeremony(
   assertTerminalForManualSteps(context, options);
   await warnIfSwapEnabled(context);
   const { cluster, values } = options;
-  // What is wrong with the options is said before anything is sent.
+  // Validate the options before any request is sent.
   const sources = parseShareSources(values);
   const wait = values['longest-wait'];
   const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : parseWaitMinutes(wait)) * 60_000;
@@ -90,7 +91,7 @@ export async function runOrResumeCeremony(
   let complete: CeremonyOutcome | undefined;
   const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
     complete = outcome;
-    // First, because telling the custodians takes seconds, and an interruption must not leave the old roster.
+    // Install the roster first: notifying custodians takes seconds, and an interruption must not leave the old roster.
     try {
       await installNewRoster(context, cluster, options.loaded, outcome.folder);
     } finally {
@@ -139,13 +140,18 @@ export async function runOrResumeCeremony(
   }
 }
 
-/** @throws QuorateError `usage` for anything but a number of minutes. */
+/**
+ * Parses `--longest-wait`.
+ * @throws QuorateError `usage` unless it is a number of minutes.
+ */
 function parseWaitMinutes(text: string): number {
   if (/^\d{1,5}(\.\d{1,3})?$/.test(text)) return Number(text);
   throw new QuorateError('usage', '--longest-wait takes a number of minutes');
 }
 
-/** @throws QuorateError `terminal-needed` before anything is sent, where the script has people say something. */
+/**
+ * @throws QuorateError `terminal-needed`, before any request, if the script has a manual step and there is no terminal.
+ */
 function assertTerminalForManualSteps({ prompts }: CommandContext, { loaded, resume }: CeremonyRunOptions): void {
   const [act] = loaded.script.people;
   if (prompts.interactive || act === undefined || resume !== undefined) return;
@@ -175,7 +181,7 @@ async function openExchange(
   });
 }
 
-/** Revokes the login of a command, and says what could not be. */
+/** Revokes the command's tokens, and prints the accessor of any that could not be revoked. */
 export async function revokeCeremonyToken(
   { output }: Pick<CommandContext, 'output'>,
   held: Pick<CeremonyAdminSession, 'end'>,

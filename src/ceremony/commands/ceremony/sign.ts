@@ -8,7 +8,7 @@ import { wrapLines } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { chooseSshSigner, sshSigningKeyOptions } from '../custodian/ssh-signing-key-options.ts';
 
-/** `quorate ceremony sign`: shows what is about to be signed, and signs it. */
+/** `quorate ceremony sign`: shows the record's final hash, and signs the record. */
 export const command = defineCommand({
   arguments: [{ name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" }],
   options: {
@@ -48,7 +48,7 @@ export const command = defineCommand({
     const signed = await signRecord({ place, ...signer, disagree: values.disagree, signal });
     if (signed.contradicts !== undefined) {
       output.warn(
-        `your earlier signature ${signed.contradicts} still states that you agree. Delete it from every copy of the ceremony record: a copy with only that signature would pass verification`,
+        `your earlier signature ${signed.contradicts} still states that you agree with the record. Delete it from every copy of the ceremony record: a copy with only that signature would pass verification`,
       );
     }
     output.result(signed, () => [

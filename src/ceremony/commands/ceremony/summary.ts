@@ -8,7 +8,7 @@ import { type PostInitResult, runPostInitSetup } from './post-init.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 import { runOrResumeCeremony, type CeremonyRunOptions } from './runner.ts';
 
-/** Errors of a ceremony in which the custodians did not prove or give their shares. */
+/** Error codes of a ceremony in which the custodians did not decrypt or submit their shares. */
 const CUSTODIAN_STOP_CODES = new Set<string>([
   'ceremony-interrupted',
   'cancelled',
@@ -17,7 +17,10 @@ const CUSTODIAN_STOP_CODES = new Set<string>([
   'sealed',
 ]);
 
-/** Runs or resumes a ceremony, and says what people do at its end. @throws as `conduct`. */
+/**
+ * Runs or resumes a ceremony, and prints the participants' closing tasks.
+ * @throws as `runOrResumeCeremony`.
+ */
 export async function runCeremonyWithSummary(context: CommandContext, options: CeremonyRunOptions): Promise<undefined> {
   let folder = options.resume;
   const onFolder = (made: string): void => {
@@ -38,7 +41,7 @@ export async function runCeremonyWithSummary(context: CommandContext, options: C
   return undefined;
 }
 
-/** Compare the head, sign, keep. */
+/** Formats the closing instructions: compare the final hash, keep the shares and sign the record. */
 export function formatCeremonySummary(
   { folder, head, signers, issued = [] }: CeremonyOutcome,
   { roster, snippet }: PostInitResult = {},
@@ -73,12 +76,14 @@ export function formatCeremonySummary(
   ];
 }
 
-/** Whoever leaves their share in the folder has none on the day it is needed. */
+/**
+ * Formats the location of issued shares, with a reminder: a custodian who takes no copy has no share when it is needed.
+ */
 function formatIssuedShares(place: string, { folder, state }: IssuedShareSet): string {
   const what =
     state === 'void'
       ? 'discarded: these shares are not valid'
-      : 'custodians must keep their file, unless "ceremony join" stored it';
+      : 'custodians must keep their share, unless "ceremony join" stored it';
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 

@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import type { TemporaryServers } from '../../snapshot/temporary-server.ts';
 
-/** Starts servers on this machine. Few ceremonies do, so the code is loaded at the first use. */
+/** Returns a launcher of temporary local servers. Few ceremonies need one, so the code is loaded on first use. */
 export function createLazyTemporaryServerLauncher(context: CommandContext): TemporaryServers {
   const load = async (): Promise<TemporaryServers> => {
     const { createTemporaryServers } = await import('../../snapshot/start-temporary-server.ts');

@@ -8,14 +8,14 @@ import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts'
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
 
-/** Kinds whose roster takes the place of the one that quorate.yaml names; that of an init is `runPostInitSetup`'s. */
+/** Kinds whose roster replaces the one named in quorate.yaml. `runPostInitSetup` handles an init's roster. */
 const ROSTER_ADVANCING_KINDS = new Set(['drill', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal']);
-/** The older shares are live again: a newer roster would refuse them, and take the dead ones. */
+/** Kinds that make older shares valid again. A newer roster would reject those shares and accept invalid ones. */
 const ROSTER_RESTORING_KINDS = new Set(['recover', 'restore-snapshot']);
 
 /**
- * Puts the roster that a ceremony has written where quorate.yaml looks for it, when it follows on what is there.
- * @param folder the ceremony's.
+ * Copies a ceremony's new roster to the path in quorate.yaml, if it may replace the roster there.
+ * @param folder the ceremony's folder.
  */
 export async function installNewRoster(
   { cwd, output }: Pick<CommandContext, 'cwd' | 'output'>,
@@ -35,9 +35,11 @@ export async function installNewRoster(
   const [next, there] = [await loadRoster(made), existsSync(place) ? await loadRoster(place) : undefined];
   const takesItsPlace = there === undefined || ROSTER_RESTORING_KINDS.has(kind) || canReplaceRoster(next, there);
   if (takesItsPlace) await replaceFile(place, await readTextFile(made));
-  const what = `share generation ${next.generation}: review it, sign it, commit it`;
+  const what = `share generation ${next.generation}: review, sign and commit this file`;
   const [kept, fresh] = [formatRelativePath(cwd, place), formatRelativePath(cwd, made)];
   output.say(
-    takesItsPlace ? `roster  ${kept}   (${what})` : `roster  ${fresh}   (${what}; ${kept} is newer and was kept)`,
+    takesItsPlace
+      ? `roster  ${kept}   (${what})`
+      : `roster  ${fresh}   (${what}; not copied to ${kept}, which is newer)`,
   );
 }

@@ -10,8 +10,8 @@ import { readRecord } from '../../record/read.ts';
 import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 
 /**
- * Compares a record with audit logs. The records beside it may explain what else is in them. Where a cluster or a login is
- * named, it is asked for what the record does not say.
+ * Compares a record with audit logs. Neighbouring records may explain other log entries. If a cluster or `--login` is
+ * given, the cluster is asked for the audit hashes that the record lacks.
  * @throws QuorateError as `verifyAgainstAuditLogs`, and as `logInToCluster`.
  */
 export async function verifyRecordAgainstAuditLogs(

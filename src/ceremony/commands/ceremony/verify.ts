@@ -23,7 +23,7 @@ const OUTCOME_LABELS = { ok: 'ok', error: 'FAIL', unchecked: 'UNCHECKED', note: 
   string
 >;
 
-/** A verification as lines for people. */
+/** Formats a verification result for the terminal. */
 function formatVerification(verification: RecordVerification, paint: TextColours): readonly string[] {
   const colour: Record<RecordVerificationFinding['severity'], (text: string) => string> = {
     ok: (text) => paint.good(text),
@@ -67,7 +67,7 @@ function checkRoles(known: readonly ParticipantRole[], asked: readonly string[])
   });
 }
 
-/** `quorate ceremony verify`: exit status 5 unless all of it is proved. */
+/** `quorate ceremony verify`: verifies a record, and exits 5 unless every check passes. */
 export const command = defineCommand({
   arguments: [
     { name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" },

@@ -30,7 +30,7 @@ import {
 const options = {
   'roster': {
     value: 'FILE',
-    description: 'a custodian roster that lists the share, in addition to those in quorate.yaml',
+    description: 'a custodian roster that lists the share; the rosters named in quorate.yaml are searched too',
   },
   'pgp-key': {
     value: 'KEYFILE',
@@ -46,7 +46,7 @@ interface ReadShare {
   readonly message: Uint8Array;
 }
 
-/** `quorate custodian add-share`: identifies a share by the rosters, and stores it encrypted. */
+/** `quorate custodian add-share`: looks a share up in the rosters, and stores it encrypted. */
 export const command = defineCommand({
   arguments: [
     {
@@ -99,7 +99,7 @@ async function readShare(
       const share = await decryptShare(context, values, message);
       return await withShare(share, () => Promise.resolve({ listed: identify(rosters, share), message }));
     }
-    // Before the prompt: nobody should type a share that cannot be stored.
+    // Read the key before prompting, so that the custodian does not type a share that cannot be stored.
     const publicKey = await readOwnPublicKey(context, values);
     const share = given === undefined ? await askShare(context) : parseIssuedShare(given);
     return await withShare(share, async () => {
@@ -121,7 +121,7 @@ const withShare = <T>(share: Share, use: () => Promise<T>): Promise<T> =>
       share.bytes.wipe();
     });
 
-/** Only an encrypted share may be in a file that others can read. */
+/** Reads a share file. Only an encrypted share may be in a file that others can read. */
 async function readShareFile(path: string): Promise<Secret> {
   return readSecretFile(path, { form: 'bytes' }).catch(async (error: unknown) => {
     if (!isQuorateError(error, 'file-mode')) throw error;
@@ -177,7 +177,7 @@ async function encrypt(context: CommandContext, share: Share, publicKey: Uint8Ar
   }
 }
 
-/** Asks for a paper copy line by line, and again for a mistyped line. The first answer may be a whole share instead. */
+/** Prompts for a paper copy line by line, repeating a mistyped line. The first answer may be a whole share instead. */
 async function askShare({ prompts, output }: CommandContext): Promise<Share> {
   let accepted: Uint8Array = new Uint8Array();
   try {

@@ -20,19 +20,21 @@ import { defineCommand } from '../../../cli/command.ts';
 
 const DEFAULT_MIN_VALIDITY_DAYS = 365;
 
-/** The extras of a key from `custodian init`, which is an SSH key too. */
+/** Extra output for a key from `custodian init`, which is also an SSH key. */
 interface Signer {
   readonly entry: CeremonyScriptCustodianEntry;
   /** A line for an allowed signers file (ssh-keygen(1)). */
   readonly allowedSigner: string;
 }
 
-/** What was found out about one key file. */
+/** The result of checking one key file. */
 type KeyVerdict =
   | ({ readonly file: string; readonly usable: true; readonly signer: Signer | undefined } & PgpPublicKeyInfo)
   | { readonly file: string; readonly usable: false; readonly error: QuorateError };
 
-/** Looks at every key; a bad one is a verdict, not an exception, because all should be known at once. */
+/**
+ * Checks every key. An unusable key yields a result instead of an exception, so that all problems are reported at once.
+ */
 async function checkKeys(
   openpgp: OpenPgp,
   files: readonly { readonly name: string; readonly read: () => Promise<Uint8Array> }[],
@@ -80,7 +82,10 @@ async function findOwnKey({ env }: CommandContext): Promise<{ name: string; read
   });
 }
 
-/** @throws QuorateError `key-unusable`. */
+/**
+ * Returns the key's line for an allowed signers file.
+ * @throws QuorateError `key-unusable`.
+ */
 function toAllowedSigner(verdict: KeyVerdict): string {
   if (!verdict.usable)
     throw new QuorateError('key-unusable', `${verdict.file}: ${verdict.error.message}`, { hint: verdict.error.hint });
@@ -94,7 +99,7 @@ function toAllowedSigner(verdict: KeyVerdict): string {
   );
 }
 
-/** `quorate custodian check`: are these public keys ones that a share can be encrypted to? */
+/** `quorate custodian check`: checks that shares can be encrypted to the given public keys. */
 export const command = defineCommand({
   arguments: [
     {
@@ -171,7 +176,7 @@ function formatKeyVerdict(verdict: KeyVerdict, paint: TextColours): readonly str
   ];
 }
 
-/** A user id is anybody's text. */
+/** Sanitises an OpenPGP user ID, which is untrusted text. */
 function replaceControlCharacters(text: string): string {
   return text.replace(/[\p{C}\u2028\u2029]/gu, '?');
 }

@@ -4,7 +4,7 @@ import type { OpenPgp } from '../../../core/openpgp/openpgp.ts';
 import type { Secret } from '../../../core/secret.ts';
 import type { CustodianKeys } from '../../cli/custodian-keys.ts';
 
-/** How a custodian decrypts: with their own keys (the custodian key, or gpg), or with a secret key in a file. */
+/** The key that decrypts a share: the custodian's own (the custodian key, or gpg), or a secret key in a file. */
 export type ShareDecryptionKey =
   | { readonly kind: 'keys'; readonly keys: CustodianKeys }
   | {
@@ -12,7 +12,7 @@ export type ShareDecryptionKey =
       readonly openpgp: OpenPgp;
       /** The bytes of the key file. */
       readonly key: Secret;
-      /** Asked only when the key has one; the result is wiped here. */
+      /** Called only if the key is locked. The result is wiped after use. */
       readonly passphrase: () => Promise<Secret>;
     };
 

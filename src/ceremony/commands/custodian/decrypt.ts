@@ -43,7 +43,7 @@ interface Source {
   readonly issued?: IssuedShareFileInfo;
 }
 
-/** `quorate custodian decrypt`: decrypts a share in memory, and writes it, or the proof of it, to one destination. */
+/** `quorate custodian decrypt`: decrypts a share in memory, and outputs either the share or a proof of decryption. */
 export const command = defineCommand({
   arguments: [
     {
@@ -65,7 +65,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     assertOptionsFit(values, file);
-    // Before the card is asked for: a share that has nowhere to go is not decrypted.
+    // Check the destination first, so that a share that cannot be written is never decrypted.
     const stdout = await context.secretOutput();
     if (values.proof !== true && values.output === undefined) stdout.refuseTerminal();
 
@@ -134,7 +134,7 @@ async function prove(context: CommandContext, values: Values, share: Share, sour
         : `Stored ${describeStoredShare(stored)}.`;
     for (const line of wrapLines(outcome)) output.say(line);
   } catch (error) {
-    // The ceremony waits for the proof, and the custodian still has the file.
+    // Only warn: the ceremony is waiting for the proof, and the custodian still has the file.
     rethrowUnexpected(error);
     output.warn(`The share was not stored, so keep its file: ${error.message}`);
   }

@@ -8,13 +8,14 @@ import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
 
 const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
   live: 'The cluster currently uses this share. If fewer than a threshold of shares remain, the cluster is lost.',
-  pending: 'The cluster starts using this share when its ceremony completes, which may have happened already.',
+  pending:
+    'The cluster will need this share once the ceremony that issued it completes, which may have happened already.',
   unknown: 'The cluster may currently use this share, or old snapshots may need it.',
   old: 'This share is needed to restore snapshots that were taken while the cluster used it.',
-  void: 'This share was never in effect.',
+  void: 'This share was discarded before the cluster ever used it.',
 };
 
-/** `quorate custodian delete-share`: the only way in which a share leaves the store. */
+/** `quorate custodian delete-share`: the only command that removes a share from the store. */
 export const command = defineCommand({
   arguments: [{ name: 'ID', description: "the share's ID, as listed by `quorate custodian shares`" }],
   options: {

@@ -31,7 +31,7 @@ const options = {
     value: 'ID',
     description: 'the cluster ID, shown by `quorate status --format json` when unsealed',
   },
-  'holder': { value: 'NAME', description: "your name (default: your custodian key's)" },
+  'holder': { value: 'NAME', description: 'your name (default: the name on your custodian key)' },
   'share-file': { value: 'FILE', description: 'read the share from a file that only you can read (default: prompt)' },
   'share-fd': { value: 'N', description: 'read the share from a file descriptor; 0 is standard input' },
   'pgp-share': { value: 'FILE', description: 'the share as an OpenPGP message, which is decrypted in memory' },
@@ -59,7 +59,9 @@ const options = {
 
 type Values = OptionValues<typeof options>;
 
-/** `quorate custodian enroll`: a roster for a cluster that lives already, one claim a custodian, then merged. */
+/**
+ * `quorate custodian enroll`: creates one claim per custodian of an existing cluster, and merges claims into a roster.
+ */
 export const command = defineCommand({
   arguments: [
     {
@@ -104,7 +106,8 @@ export const command = defineCommand({
         ? createRosterFromEnrollments(claims, parseNewRosterOptions(values))
         : mergeEnrollmentsIntoRoster(roster, claims);
     const inPlace = values.output !== undefined && resolve(context.cwd, values.output) === place;
-    // Claims come in one by one, and merging only adds: whoever names the roster twice wants it to grow.
+    // Replacing the roster is safe when `--output` names it too: claims arrive one by one, and merging only adds
+    // entries.
     if (inPlace && roster !== undefined) await replaceFile(place, renderRoster(merged));
     else await writeResult(context, values.output, merged, renderRoster(merged));
     const next = inPlace
@@ -194,7 +197,7 @@ function parseNewRosterOptions(values: Values): {
   };
 }
 
-/** To a new file, or as the command's result: the same text for people, the value for scripts. */
+/** Writes `text` to a new file, or else prints the result: `text` at a terminal, `value` for scripts. */
 async function writeResult(
   context: CommandContext,
   output: string | undefined,

@@ -51,7 +51,7 @@ export const command = defineCommand({
     { command: 'quorate custodian init --name "Alice Example"', text: 'asks for a new passphrase' },
     {
       command: 'quorate custodian init --name "Alice Example" --age-identity ~/.ssh/id_ed25519',
-      text: 'your SSH key unlocks the custodian key, through the age program',
+      text: 'encrypts the new custodian key to your SSH key instead of a passphrase; needs the age program',
     },
   ],
   async run(context, values) {
@@ -72,7 +72,7 @@ export const command = defineCommand({
       age === undefined
         ? ({ protection: 'passphrase' } as const)
         : ({ 'protection': 'age', 'age-identities': [...age.identityFiles] } as const);
-    // The public file first: a failure there must not leave an identity that blocks the next try.
+    // Write the public file first, so that a failure there leaves no identity to block the next attempt.
     await writeNewFileWithCallback(publicFile, async (handle) => {
       await handle.writeFile(key.publicKey);
       await handle.chmod(PUBLIC_FILE_MODE);
@@ -110,7 +110,10 @@ async function readName({ prompts }: CommandContext, given: string | undefined):
   throw new QuorateError('usage', `invalid --name: ${problem}`, { hint: 'Example: --name "Alice Example"' });
 }
 
-/** @returns undefined when the key is to have a passphrase. */
+/**
+ * Validates the age options.
+ * @returns undefined if the key is to have a passphrase.
+ */
 function readAgeOptions({ cwd }: CommandContext, values: Values): AgeRecipients | undefined {
   const { 'age-recipient': recipients = [], 'age-identity': identities = [] } = values;
   if (recipients.length + identities.length === 0) return undefined;
@@ -119,7 +122,7 @@ function readAgeOptions({ cwd }: CommandContext, values: Values): AgeRecipients 
       hint: 'Remove either the passphrase option or the age options.',
     });
   }
-  // Neither is passed on or quoted: it may be the secret key itself.
+  // Never pass on or quote an invalid value: it may be the secret key itself.
   const isKey = (text: string): boolean => /^(?:age1[a-z0-9]|ssh-(?:ed25519|rsa) )/.test(text);
   const isFile = (text: string): boolean => existsSync(resolve(cwd, text));
   if (!recipients.every((one) => isKey(one) || isFile(one))) {
@@ -175,7 +178,7 @@ async function protectWithPassphrase(context: CommandContext, name: string, valu
   }
 }
 
-/** Counts the bytes that start a character in UTF-8. */
+/** Checks the length in characters, by counting UTF-8 lead bytes. */
 const isTooShort = (passphrase: Secret): boolean =>
   passphrase.expose((bytes) => bytes.reduce((count, byte) => count + ((byte & 0xc0) === 0x80 ? 0 : 1), 0)) <
   MIN_PASSPHRASE_CHARACTERS;

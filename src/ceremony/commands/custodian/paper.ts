@@ -18,7 +18,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate custodian paper --output share.txt',
-      text: 'a paper copy of your current share; print the file, then delete it',
+      text: 'writes your current share to share.txt; print that on paper, then delete the file',
     },
   ],
   async run(context, values) {

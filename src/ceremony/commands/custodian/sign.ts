@@ -4,7 +4,9 @@ import { signRoster } from '../../roster/signatures.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { chooseSshSigner, sshSigningKeyOptions } from './ssh-signing-key-options.ts';
 
-/** `quorate custodian sign`: a custodian of the generation before (of its own, for the first) stands by a roster. */
+/**
+ * `quorate custodian sign`: signs a roster as a custodian of the previous generation (or of the first roster itself).
+ */
 export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the reviewed roster' }],
   options: sshSigningKeyOptions,

@@ -12,19 +12,19 @@ export const sshSigningKeyOptions = {
     value: 'FILE',
     description: 'your SSH key: a private key, or the public key of one in ssh-agent (default: your custodian key)',
   },
-  as: { value: 'NAME', description: "your name (default: your custodian key's)" },
+  as: { value: 'NAME', description: 'your name (default: the name on your custodian key)' },
   ...passphraseOptions,
 } as const;
 
 interface Signer {
   readonly name: string;
-  /** The path of the key, or how messages name the custodian key. */
+  /** The key's path, or the custodian key's name in messages. */
   readonly key: string;
   readonly sshKeygen: SshSigner;
 }
 
 /**
- * Chooses the name and key that the options give, else those from `custodian init`. Asks nothing yet.
+ * Selects the name and key from the options, else from `custodian init`. Does not prompt.
  * @param example a complete command line, for the hint.
  * @param object the document that is signed, for the prompt.
  * @throws QuorateError `usage`.

@@ -47,7 +47,7 @@ export function parseShareGenerationOption(text: string | undefined): number | u
   throw new QuorateError('usage', '--generation takes a positive whole number');
 }
 
-/** No cluster has the empty name, so all rosters count as those of others. */
+/** Loads all rosters in quorate.yaml. No cluster has the empty name, so all are returned in `otherRosters`. */
 const loadReviewedRosters = async (context: CommandContext): Promise<readonly Roster[]> =>
   (await loadRosters(context, '')).otherRosters;
 
@@ -63,7 +63,10 @@ export async function loadKnownRosters(context: CommandContext): Promise<readonl
   return [...(await loadReviewedRosters(context)), ...marks.flatMap((mark) => mark?.roster ?? [])];
 }
 
-/** Picks the share that the options mean, and says which it is. @throws QuorateError as `selectStoredShare`. */
+/**
+ * Selects the stored share that the options specify, and prints its description.
+ * @throws QuorateError as `selectStoredShare`.
+ */
 export async function pickStoredShare(
   context: CommandContext,
   values: OptionValues<typeof shareSelectionOptions>,

@@ -41,7 +41,7 @@ const options = {
     value: 'DIR',
     formerly: 'apart',
     description:
-      "the ceremony's invitations folder; the token can only submit a share to the key operation now requested",
+      "the ceremony's invitations folder; the newest invitation sets the one key operation that the ticket may submit a share to",
   },
   bind: {
     description: "issue no token; update the custodians' token policy for the current ceremony step (needs --remote)",
@@ -51,7 +51,7 @@ const options = {
 
 type Values = OptionValues<typeof options>;
 
-/** `quorate custodian ticket`: a token that can give a share to one operation, and nothing else. */
+/** `quorate custodian ticket`: issues a token that can only submit a share to one key operation. */
 export const command = defineCommand({
   arguments: [{ name: 'RECORD', description: 'the folder of the running ceremony' }],
   options,
@@ -63,7 +63,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate custodian ticket records/ID --end',
-      text: "revokes all custodians' tokens, if one may have been stolen",
+      text: "revokes all of this ceremony's custodian tickets (Vault tokens), for example after one is stolen",
     },
   ],
   async run(context, values, [record = '']) {
@@ -102,7 +102,7 @@ export const command = defineCommand({
 
 interface TicketScope {
   readonly ceremony: string;
-  /** The namespace that they are of. */
+  /** The namespace in which the tickets are issued. */
   readonly home: string;
 }
 
@@ -113,7 +113,10 @@ interface TicketRequest {
   readonly output: string;
 }
 
-/** @throws QuorateError `usage`. */
+/**
+ * Validates the options for issuing a ticket.
+ * @throws QuorateError `usage`.
+ */
 function parseTicketRequest(values: Values): TicketRequest {
   const { holder, cidr = [], output, minutes = DEFAULT_TICKET_TTL_MINUTES.toString() } = values;
   if (holder === undefined || output === undefined || cidr.length === 0) {
@@ -133,7 +136,7 @@ async function readCeremonyIdentity(path: string): Promise<{ readonly ceremony: 
   return { ceremony: id, cluster };
 }
 
-/** The newest invitation of a ceremony in a folder; undefined where there is none yet. */
+/** Returns a ceremony's newest invitation in a folder, or undefined if there is none yet. */
 async function findNewestInvitation(folder: string, ceremony: string): Promise<CeremonyInvitation | undefined> {
   const found: { readonly at: number; readonly invitation: CeremonyInvitation }[] = [];
   for (const name of (await readdir(folder).catch(() => [])).filter((one) => one.endsWith('.invitation'))) {
@@ -151,7 +154,7 @@ async function issueTicketFile(
   invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   const path = resolve(context.cwd, output);
-  // Before anything is issued: a ticket that has nowhere to go would live all the same.
+  // Create the file first: a ticket that could not be saved would still be valid.
   await writeNewFileWithCallback(path, async (handle) => {
     await writeCustodianTokenPolicy(login, ceremony, invitation, home);
     const wrapTtl = Math.min(ttl, MAX_WRAP_TTL_MINUTES * 60);
@@ -164,8 +167,8 @@ async function issueTicketFile(
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
     bound === undefined
-      ? '        the token grants no access until the ceremony next requests shares'
-      : `        valid for ceremony step ${bound}, and updated for each later step`,
+      ? '        It grants no access until the ceremony sends its next invitation.'
+      : `        It is valid for the step ${bound}, and for later steps as they start.`,
     '        It can be unwrapped only once: send it only to this custodian.',
   ]);
 }
@@ -180,7 +183,7 @@ async function bindAllTickets(
     throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
   await writeCustodianTokenPolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
-    `Custodian tokens of ${ceremony} now apply to step ${invitation.step.id}.`,
+    `Custodian tickets of ${ceremony} can now submit shares in step ${invitation.step.id}.`,
   ]);
 }
 

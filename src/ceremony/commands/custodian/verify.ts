@@ -2,11 +2,11 @@ import { resolve } from 'node:path';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-/** `quorate custodian verify`: whether enough custodians of the generation before stand by a roster. */
+/** `quorate custodian verify`: checks that enough custodians of the previous generation have signed a roster. */
 export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the custodian roster to check' }],
   options: {
-    'allowed-signers': { value: 'FILE', description: 'your trusted SSH keys (ssh-keygen(1), ALLOWED SIGNERS)' },
+    'allowed-signers': { value: 'FILE', description: "your trusted SSH keys, in ssh-keygen's allowed signers format" },
     'before': {
       value: 'FILE',
       description: 'the custodian roster from before the last key rotation, which you already trust',

@@ -3,7 +3,7 @@ import { pickClusterOptions, loginOption } from '../../../cli/cluster-options.ts
 import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
 import { snapshotRosterOptions, buildSnapshotCeremonyScriptFields } from './options.ts';
 
-/** `quorate snapshot restore`: onto empty servers, or in place. */
+/** `quorate snapshot restore`: restores a snapshot onto empty servers, or in place. */
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
   options: {

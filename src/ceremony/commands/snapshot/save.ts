@@ -12,7 +12,7 @@ import { resolveCeremonyClusterOrNamespace } from '../ceremony/resolve-cluster-o
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 
-/** `quorate snapshot save`: a checked snapshot with its manifest, for a timer or cron. */
+/** `quorate snapshot save`: saves a verified snapshot and its manifest. Meant for a timer or cron. */
 export const command = defineCommand({
   arguments: [{ name: 'DIR', description: 'the folder for the snapshots; it is created if it is missing' }],
   options: {
@@ -44,7 +44,7 @@ export const command = defineCommand({
     const saved = await saving.finally(() => revokeCeremonyToken(context, held));
     const { path, manifest } = saved;
     const warning = checkRoster(manifest, place.roster);
-    // Older snapshots may be the only ones whose shares are known.
+    // Do not prune after a warning: older snapshots may be the only ones whose shares are known.
     const isPruned = values.keep !== undefined && warning === undefined;
     const deleted = isPruned ? await pruneSnapshots(folder, saved, Number(values.keep)) : [];
     const { roster, ...facts } = manifest;

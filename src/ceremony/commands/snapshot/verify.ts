@@ -27,7 +27,7 @@ const openOptions = {
   ...roomOptions,
 } as const;
 
-/** `quorate snapshot verify`: checks a file, and with a quorum proves that it opens. */
+/** `quorate snapshot verify`: checks a snapshot file. With `--open`, also tests that a quorum of shares unseals it. */
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
   options: {

@@ -10,7 +10,10 @@ import type { ShareSubmissionResponses } from './submit-share.ts';
 import type { InvitationWithCustodianClusterConfig } from './verify-cluster.ts';
 import { sha256 } from '../../record/line-format.ts';
 
-/** The message that was issued to this custodian. @throws QuorateError `share-owner` when none was. */
+/**
+ * Returns the encrypted share issued to this custodian.
+ * @throws QuorateError `share-owner` if there is none.
+ */
 export function findOwnEncryptedShare(
   joining: InvitationWithCustodianClusterConfig,
 ): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
@@ -23,8 +26,8 @@ export function findOwnEncryptedShare(
 }
 
 /**
- * The roster that a share is checked by: the invitation's, which must be the custodian's own where that is of the same
- * generation. Without the custodian's own the invitation's alone finds slips; it opens nothing to anybody.
+ * Returns the invitation's roster, which must match the custodian's own if both are of the same generation. Without the
+ * custodian's own roster, the invitation's only catches mistakes; it grants no access.
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
 export function validateInvitationRoster(
@@ -33,7 +36,10 @@ export function validateInvitationRoster(
 ): Roster {
   const { roster } = invitation;
   if (roster === undefined)
-    throw new QuorateError('roster-invalid', 'the ceremony invitation has no custodian roster to check shares against');
+    throw new QuorateError(
+      'roster-invalid',
+      'the ceremony invitation has no custodian roster (list of share fingerprints) to check shares against',
+    );
   if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
@@ -60,7 +66,10 @@ function sameShares(one: Roster, other: Roster): boolean {
   return core(parseRoster(renderRoster(one), 'yours')) === core(parseRoster(renderRoster(other), 'theirs'));
 }
 
-/** Whose share it is, by the roster. @throws QuorateError as `validateShareAgainstRoster`: then nothing was sent. */
+/**
+ * Checks that the roster lists the share for this custodian.
+ * @throws QuorateError as `validateShareAgainstRoster`, before anything is sent.
+ */
 export function validateOwnShare(
   { custodian }: InvitationWithCustodianClusterConfig,
   share: Share,
@@ -73,7 +82,7 @@ export function validateOwnShare(
   return { ...admission, fingerprint: admission.fingerprint };
 }
 
-/** What the custodian signs, of a share that was given or shown. */
+/** Builds the receipt body for a share that was submitted or checked locally. */
 export function buildShareSubmissionReceipt(
   joining: Pick<InvitationWithCustodianClusterConfig, 'invitation' | 'custodian'>,
   x: string,
@@ -99,7 +108,7 @@ export function buildShareSubmissionReceipt(
   };
 }
 
-/** What the custodian signs, of an issued share that they have decrypted. */
+/** Builds the receipt body for an issued share that the custodian has decrypted. */
 export function buildShareDecryptionReceipt(
   joining: InvitationWithCustodianClusterConfig,
   share: Share,

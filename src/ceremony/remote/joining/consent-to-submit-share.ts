@@ -3,7 +3,9 @@ import type { Roster, RosterEntry } from '../../roster/schema.ts';
 import type { CeremonyInvitation } from '../invitation.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../custodian-receipt.ts';
 
-/** What a custodian consents to. The text comes from the task, which decides where the share goes, not from the title. */
+/**
+ * The texts of a custodian's consent. They derive from the task, which determines where the share goes, not the title.
+ */
 
 /** The steps that test the new shares right before `RETIRE_OLD_SHARES_STEP`. */
 const NEW_SHARE_TESTS = new Set(['cold', 'live']);
@@ -18,7 +20,7 @@ export function findRosterEntryByCustodian(roster: Roster | undefined, holder: s
   return roster?.shares.find((entry) => entry.holder === holder);
 }
 
-/** Whether the invitation wants anything from this custodian. */
+/** Reports whether the invitation requests anything from this custodian. */
 export function isCustodianInvited({ task, roster }: CeremonyInvitation, custodian: string): boolean {
   if (task.give === 'proof') return task.messages.some(({ holder }) => holder === custodian);
   return findRosterEntryByCustodian(roster, custodian) !== undefined;
@@ -44,7 +46,7 @@ export function describeWhyShareIsRequested({ task, step, namespace }: CeremonyI
 }
 
 /**
- * A rotation closes with two tests in a row: the new shares work, and the old ones do not. One question names both.
+ * A rotation ends with two consecutive tests: the new shares work, and the old ones do not. One prompt covers both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
 export function findOldShareFingerprintToTest(
@@ -59,7 +61,7 @@ export function findOldShareFingerprintToTest(
   return old === findRosterEntryByCustodian(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
 }
 
-/** Whether the invitation is the second test, and wants exactly the old share that the question named. */
+/** Reports whether the invitation is the second test, and requests exactly the old share that the prompt covered. */
 export function isOldShareRejectionTest(
   { task, step, roster }: CeremonyInvitation,
   custodian: string,

@@ -13,14 +13,17 @@ export const isSignedCeremonyInvitation = (invitation: CeremonyInvitation): invi
   invitation.session !== undefined;
 
 /**
- * Keeps the latest invitation and status of each session, whichever channel brought them and in whichever order.
- * Anybody can create a session, so a session counts only after the custodian has compared its words.
+ * Keeps the latest invitation and status of each session, regardless of channel and order of arrival. An attacker can
+ * create a session, so one is trusted only after the custodian has compared its verification words.
  */
 export class CeremonyInvitationInbox {
   readonly #invitations = new Map<string, SignedCeremonyInvitation>();
   readonly #statuses = new Map<string, CeremonyStatusMessage>();
 
-  /** @returns whether the line is a signed invitation or status message. */
+  /**
+   * Adds a message.
+   * @returns whether the line is a signed invitation or status message.
+   */
   add(line: string): boolean {
     const status = parseCeremonyStatusMessage(line);
     if (status !== undefined) {
@@ -53,7 +56,7 @@ export class CeremonyInvitationInbox {
     return this.#statuses.get(session.key);
   }
 
-  /** Whether the invitation still wants shares, as far as any message says. */
+  /** Reports whether the invitation still accepts shares, according to the messages received. */
   isOpen(invitation: SignedCeremonyInvitation): boolean {
     const { sequence } = invitation.session;
     if (this.latest(invitation).session.sequence > sequence) return false;
@@ -62,7 +65,7 @@ export class CeremonyInvitationInbox {
     return status.invitation === sequence && status.state === 'collecting';
   }
 
-  /** Whether the administrator has confirmed this custodian's receipt for the invitation. */
+  /** Reports whether the administrator has confirmed this custodian's receipt for the invitation. */
   hasReceived(invitation: SignedCeremonyInvitation, custodian: string): boolean {
     const status = this.status(invitation);
     return status?.invitation === invitation.session.sequence && status.received.includes(custodian);

@@ -21,7 +21,9 @@ export class CustodianMessageChannels {
     this.#folder = folder;
   }
 
-  /** Whether the administrator writes to this folder, as opposed to one into which an invitation was only saved. */
+  /**
+   * Reports whether the administrator writes to this folder, rather than an invitation having just been saved there.
+   */
   sharesFolder({ session }: SignedCeremonyInvitation): boolean {
     return this.#folderSessions.has(session.key);
   }
@@ -37,14 +39,17 @@ export class CustodianMessageChannels {
     for (const line of (await this.mailbox?.readPublished()) ?? []) this.inbox.add(line);
   }
 
-  /** Sends a receipt or a request for a turn by every channel. @returns whether a channel took it. */
+  /**
+   * Sends a receipt or a turn request on every channel.
+   * @returns whether any channel accepted it.
+   */
   async send(invitation: SignedCeremonyInvitation, file: string, line: string): Promise<boolean> {
     const isInFolder = this.sharesFolder(invitation) && (await this.#write(basename(file), line));
     const isInMailbox = (await this.mailbox?.submit(line)) === true;
     return isInFolder || isInMailbox;
   }
 
-  /** Removes the files that the administrator has not set aside, which the next ceremony would have to refuse. */
+  /** Removes this custodian's files that the administrator has not read, which the next ceremony would reject. */
   async removeUnreadFiles(): Promise<void> {
     for (const path of this.#written) await unlink(path).catch(() => undefined);
   }

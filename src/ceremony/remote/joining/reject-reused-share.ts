@@ -22,6 +22,6 @@ export async function assertShareNotAlreadyHeld(
       fingerprints.some((fingerprint) => matchesShareFingerprint(share, fingerprint)),
     ) ?? otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
   if (known === undefined) return;
-  const message = `the ceremony invitation presents your existing share of ${known.cluster} as a newly issued share`;
+  const message = `the "new" share in the ceremony invitation is a share of ${known.cluster} that you already hold`;
   throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Warn the other custodians.' });
 }

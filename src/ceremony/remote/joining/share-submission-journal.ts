@@ -11,40 +11,43 @@ import {
 } from '../custodian-receipt.ts';
 
 /**
- * What a custodian's machine remembers of one share that is asked for, so that being killed at any moment loses nothing:
- * that it is about to be given, what the servers answered, and the receipt. It holds no share. Files are mode 0600.
+ * The progress of one share submission, saved on the custodian's machine so that a crash at any point loses nothing:
+ * the intent to send, the servers' responses, then the receipt. Contains no share. Files have mode 0600.
  */
 type JournalState =
   | { readonly kind: 'nothing' }
-  /** It may have been given; the answer was not read. */
+  /** The share may have been sent, but no response was read. */
   | { readonly kind: 'sending' }
-  /** The answer was read, and is not signed yet. */
+  /** The responses were read, but the receipt is not signed yet. */
   | { readonly kind: 'answered'; readonly body: CustodianReceiptBody }
   | { readonly kind: 'done'; readonly line: string; readonly body: CustodianReceiptBody };
 
 export interface CustodianReceiptJournal {
-  /** Where the receipt is, or will be. */
+  /** The path of the receipt, which may not exist yet. */
   readonly file: string;
-  /** @throws QuorateError `file-exists` when a receipt for something else is there. */
+  /**
+   * Returns the saved state.
+   * @throws QuorateError `file-exists` if the file holds a receipt for another request.
+   */
   read(): Promise<JournalState>;
-  /** Before anything is sent. */
+  /** Records the intent to send. Call before sending the share. */
   sending(): Promise<void>;
   answered(body: CustodianReceiptBody): Promise<void>;
-  /** @returns the receipt's line. */
+  /** Saves the signed receipt and returns its line. */
   done(body: CustodianReceiptBody, signature: Uint8Array): Promise<string>;
 }
 
 type ReceiptSubject = Pick<CustodianReceiptBody, 'ceremony' | 'give' | 'nonce' | 'round'>;
 
 /**
- * What a receipt counts for. An interrupted ceremony asks for the same in another invitation: whoever has given for the
- * first one has a receipt, and gives nothing again.
+ * Identifies the request that a receipt answers. A resumed ceremony repeats the request in a new invitation; a
+ * custodian who already responded has a receipt, and does not submit again.
  */
 function formatReceiptSubject({ ceremony, give, nonce, round }: ReceiptSubject): string {
   return [ceremony, give, nonce, round].join(' ');
 }
 
-/** The name of a custodian's receipt, the same for all invitations that ask for the same. */
+/** Returns a receipt's file name, which is the same for all invitations with the same request. */
 export function buildCustodianReceiptFileName(
   { ceremony, task, round }: CeremonyInvitation,
   custodian: string,

@@ -15,22 +15,22 @@ import type { CustodianReceiptBody, PeerResponseToSubmittedShare } from '../cust
 import type { CustodianTask } from '../custodian-task.ts';
 import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
 
-/** Of a peer that wants no share. */
+/** The reason in a receipt for a peer that needs no share. */
 const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
 
-/** What a receipt says of the servers' answers. */
+/** The servers' responses, as a receipt contains them. */
 export type ShareSubmissionResponses = Pick<CustodianReceiptBody, 'said' | 'issued' | 'encoded'>;
 
-/** What the share was for is no longer there; nothing was counted. */
+/** The operation no longer exists, and the share was not counted. */
 interface OperationGone {
   readonly gone: string;
 }
 
 /**
- * Gives a share straight to the servers, once, and says what they answered. Never cut short by a signal: it could have
- * been counted.
- * @throws QuorateError `not-ready` when what the invitation is for is gone: nothing was counted; `outcome-unknown` when
- *   no answer came, and `resumeShareSubmission` can find out what became of the share.
+ * Submits a share directly to the servers, once, and returns their responses. Ignores the abort signal, because the
+ * share may already have been counted.
+ * @throws QuorateError `not-ready` if the operation no longer exists and nothing was counted; `outcome-unknown` if no
+ * response arrived, in which case `resumeShareSubmission` can determine the outcome.
  */
 export async function submitCustodianShare(
   joining: InvitationWithCustodianClusterConfig,
@@ -60,7 +60,7 @@ async function submitShareOnce(
   });
 }
 
-/** A server's answer as a receipt has it. */
+/** Converts a server's response to its form in a receipt. */
 function toReceiptResponse(
   { peer, request }: QuorumOperation,
   answer: ShareSubmissionResponse,
@@ -79,7 +79,7 @@ function toReceiptResponse(
       return createUnclearResponse(peer, request, answer.why);
     case 'ended':
     case 'gone':
-      // With this share, or with another one meanwhile: only its own giver knows.
+      // This share or another may have reached the threshold. Only the custodian who submitted it can tell.
       return createUnclearResponse(peer, request, 'the threshold had already been reached');
   }
 }
@@ -100,10 +100,10 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
 }
 
 /**
- * After a share was given and no answer was read. A server says of a share whether it has it already; a new share
- * counts twice that is given twice (OpenBao 2.7.2), so that there it is only looked. Where all is over by now, what
- * became of the share is `unclear`.
- * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while no peer leads.
+ * Resumes after a share was sent but no response was read. Servers recognise a duplicate share, so it is resent. The
+ * exception is a verification: a new share submitted twice counts twice (OpenBao 2.7.2), so only the status is read. If
+ * the operation is over, the outcome is `unclear`.
+ * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while there is no active node.
  */
 export async function resumeShareSubmission(
   joining: InvitationWithCustodianClusterConfig,
@@ -121,7 +121,7 @@ export async function resumeShareSubmission(
       };
     }
     if (task.give !== 'unseal') return outcome;
-    // A peer that is open by now may have been opened by this share.
+    // A peer that is now unsealed may have been unsealed by this share.
     return { said: outcome.said.map((one) => (one.answer === 'refused' ? { ...one, answer: 'unclear' } : one)) };
   }
   return withActivePeerSession(joining, async (session) => {
@@ -179,7 +179,7 @@ async function unsealOne(
   }
 }
 
-/** No receipt is signed for what the servers can still be asked. */
+/** Creates the error for a lost response. No receipt is signed while the servers can still be asked for the outcome. */
 function createUnconfirmedError(peer: string, why: string): QuorateError {
   return new QuorateError('outcome-unknown', `${peer} did not confirm whether it accepted the share: ${why}`, {
     hint: 'Run the same quorate ceremony join again: it checks the server, and resends the share if it did not arrive.',

@@ -12,26 +12,26 @@ import {
 } from '../single-line-message-encoding.ts';
 import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../custodian-tokens.ts';
 
-/** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */
+/** The prefix of a ticket file, which holds the wrapping token and, once unwrapped, the token itself. Mode 0600. */
 
 const KIND = 'quorate-ticket';
 
 const wrapped = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapped: v.string(), path: v.string() });
 const opened = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
 
-/** The file's one line. */
+/** Encodes a wrapped ticket as the single line of its file. */
 export function renderWrappedCustodianToken(ticket: WrappedCustodianToken): string {
   return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
 }
 
-/** The line of a ticket that needs no unwrapping. */
+/** Encodes an unwrapped ticket as one line. */
 export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof opened>): string {
   return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
 }
 
 /**
- * Returns the token in a decrypted ticket, and wipes the plaintext. The form is checked because an invitation could
- * pass off any message to this custodian as a ticket, such as their share, and a token is sent to the servers.
+ * Returns the token in a decrypted ticket, and wipes the plaintext. The format is checked because tokens are sent to
+ * the servers, and an invitation could present any message for this custodian, such as their share, as a ticket.
  * @throws QuorateError `invitation-invalid`.
  */
 export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string, custodian: string): Secret {
@@ -50,10 +50,10 @@ export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string
 }
 
 /**
- * The token of a ticket. The first time it is unwrapped, after a look at where the wrapping was made, and the file then
- * holds the token itself.
- * @throws QuorateError `ticket-opened` when somebody else has opened it, or it is not one that quorate has issued for
- *   this custodian and ceremony; `file-invalid`, `file-mode`.
+ * Returns the token in a ticket file. On first use, checks the wrapping token's creation path, unwraps it, and saves
+ * the token to the file.
+ * @throws QuorateError `ticket-opened` if another client has unwrapped it, or quorate did not issue it for this
+ * custodian and ceremony; `file-invalid`, `file-mode`.
  */
 export async function unwrapCustodianTokenFile(
   peer: Peer,
@@ -93,7 +93,7 @@ export async function unwrapCustodianTokenFile(
   }
 }
 
-/** A look first: it tells who made the wrapping, and does not open it. */
+/** Unwraps a ticket after a lookup, which shows the creation path without consuming the wrapping token. */
 async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret> {
   const anonymous = peer.session();
   const wrapping = Secret.fromText(ticket.wrapped);

@@ -5,18 +5,19 @@ import { type PeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts
 import type { CeremonyInvitation } from '../invitation.ts';
 
 /**
- * A custodian's own view: an invitation that they were handed, and the cluster as their own quorate.yaml describes it. Shares
- * go there and nowhere else.
+ * A received invitation, with the cluster as the custodian's own quorate.yaml describes it. Shares are sent only to
+ * that cluster.
  */
 export interface InvitationWithCustodianClusterConfig extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
   readonly invitation: CeremonyInvitation;
-  /** The invitation's script, checked as any script is. */
+  /** The invitation's script, validated like any other. */
   readonly loaded: LoadedCeremonyScript;
   readonly custodian: string;
 }
 
 /**
- * Whose seal the invitation is about: the script's namespace, or for an unseal of a cluster one that is opened after it.
+ * Returns the invitation's namespace. It must be the script's or, in a cluster's unseal, one that is unsealed
+ * afterwards.
  * @throws QuorateError `invitation-invalid` for any other.
  */
 export function resolveInvitationNamespace(
@@ -36,8 +37,7 @@ export function resolveInvitationNamespace(
 }
 
 /**
- * Whether the servers that this machine sees are those that the administrator sees: the same peers with the same
- * certificates, of one cluster with the same id.
+ * Checks that this machine sees the same servers as the administrator: the same peers, TLS certificates and cluster ID.
  * @throws QuorateError `cluster-mismatch`, `server-identity`.
  */
 export async function verifyClusterMatchesInvitation({

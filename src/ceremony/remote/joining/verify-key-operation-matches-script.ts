@@ -11,9 +11,9 @@ import type { CustodianTask } from '../custodian-task.ts';
 import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
 
 /**
- * What the servers say of the operation that a custodian is invited to, compared with the script that they read.
- * @returns lines for the custodian.
- * @throws QuorateError `not-ready` when there is no such operation; `invitation-invalid` when it is not the script's.
+ * Compares the operation in progress on the servers with the script in the invitation.
+ * @returns lines that describe the operation to the custodian.
+ * @throws QuorateError `not-ready` if there is no such operation; `invitation-invalid` if it differs from the script.
  */
 export async function verifyKeyOperationMatchesScript(
   joining: InvitationWithCustodianClusterConfig,
@@ -60,9 +60,9 @@ async function checkRotation(
   if (task.use === 'drill') {
     if (size !== '1 of 1')
       throw createScriptMismatchError(
-        `the rotation would issue ${size} shares, but a drill issues one throwaway share`,
+        `a drill must be a test rotation to 1 of 1 shares, but this rotation would issue ${size} shares`,
       );
-    return [`a drill: a test rotation that issues one throwaway share, and is then cancelled; ${counted}`];
+    return [`a drill: a test rotation that is cancelled before it takes effect; ${counted}`];
   }
   if (!issues) return [`a root key rotation that issues no new shares; ${counted}`];
   if (status.shares !== shares || status.threshold !== threshold) {
@@ -71,7 +71,7 @@ async function checkRotation(
   const keys = Array.isArray(raw['pgp_fingerprints']) ? raw['pgp_fingerprints'].map((one) => String(one)) : [];
   const expected = listCeremonyScriptCustodians(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
-    throw createScriptMismatchError('the rotation would encrypt the new shares to different keys');
+    throw createScriptMismatchError("the rotation would encrypt the new shares to keys other than the script's");
   }
   return [`a rotation to ${size} new shares, encrypted to the keys in the ceremony script; ${counted}`];
 }
@@ -89,7 +89,7 @@ async function checkVerification(
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
     throw createScriptMismatchError(
-      `the rotation awaiting verification has ${status.threshold} of ${status.shares} shares`,
+      `the rotation awaiting verification issued ${status.shares} shares with a threshold of ${status.threshold}`,
     );
   }
   return [
@@ -105,7 +105,9 @@ async function checkRootGeneration(
   const { name } = session.peer;
   if (!started || nonce !== task.nonce)
     throw new StaleInvitationError(`${name} has no root token generation in progress with nonce ${task.nonce}`);
-  return [`a root token, for the actions in the ceremony script; ${name} has ${progress} of ${required} shares`];
+  return [
+    `generation of a root token for the actions in the ceremony script; ${name} has ${progress} of ${required} shares`,
+  ];
 }
 
 function createScriptMismatchError(why: string): QuorateError {

@@ -20,7 +20,8 @@ import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 const ANSWERS = ['yes', 'no', 'script'];
 
 /**
- * Shows the ceremony on one screen and has the custodian compare the words. A custodian who rejoins is not asked again.
+ * Shows a one-screen overview of the ceremony and asks the custodian to compare the verification words. A custodian who
+ * rejoins is not asked again.
  * @throws QuorateError `cancelled`.
  */
 export async function showAndConfirmCeremonyOverview(
@@ -35,11 +36,11 @@ export async function showAndConfirmCeremonyOverview(
   const digest = `${hashFieldsSharedAcrossInvitations(invitation)}\n`;
   const reviewed = await findReviewedScript(context, invitation.script);
   const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
-  // A plan cannot be summarised: any line of it may be the one that matters.
+  // A plan is shown in full: a summary could omit the line that matters.
   if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showCeremonyScript(output, invitation.script);
   showOverview(setting, invitation, ownRoster, reviewed);
   if (isConfirmed) {
-    output.say('You have compared these verification words before.');
+    output.say('You have already compared these verification words with the administrator.');
     return;
   }
   for (;;) {
@@ -136,7 +137,7 @@ export function describeRosterChanges(script: object, roster: Roster | undefined
 async function findReviewedScript(context: CommandContext, script: string): Promise<string | undefined> {
   const home = (await context.config())?.folder;
   if (home === undefined) return undefined;
-  // Git on Windows changes the line ends.
+  // Git on Windows changes line endings.
   const normalise = (text: string): string => text.replaceAll('\r\n', '\n');
   for (const folder of [home, join(home, 'ceremonies')]) {
     for (const file of await listExchangeFolderFiles(folder, '.yaml', '.yml')) {

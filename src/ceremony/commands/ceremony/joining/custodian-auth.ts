@@ -17,15 +17,15 @@ import type { CustodianJoiningCeremony } from './identify-custodian.ts';
 const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing']);
 
 /**
- * Authenticates a custodian's machine when a server first wants a token: with the ticket file, else with the ticket in
- * the invitation, else as their quorate.yaml says. Each ticket is opened once.
+ * Authenticates a custodian's machine when a server first requires a token. Uses the ticket file, else the ticket in
+ * the invitation, else `auth` in the custodian's quorate.yaml. Each ticket is unwrapped or decrypted only once.
  */
 export class CustodianAuthenticator {
   readonly #context: CommandContext;
   readonly #participant: CustodianJoiningCeremony;
   readonly #ticketFile: string | undefined;
   readonly #own: CeremonyAdminSession;
-  /** By ticket file or ciphertext. */
+  /** Tokens, keyed by ticket file or ciphertext. */
   readonly #tokens = new Map<string, Promise<Secret>>();
 
   constructor(
@@ -81,7 +81,10 @@ export class CustodianAuthenticator {
     );
   }
 
-  /** Revokes the custodian's own token. @returns the accessors of tokens that may live on. */
+  /**
+   * Wipes the tickets and revokes the custodian's own token.
+   * @returns the accessors of tokens that may still be valid.
+   */
   async end(): Promise<readonly string[]> {
     for (const opened of await Promise.allSettled(this.#tokens.values())) {
       if (opened.status === 'fulfilled') opened.value.wipe();
@@ -96,7 +99,7 @@ export class CustodianAuthenticator {
   #openOnce(id: string, open: () => Promise<Secret>): Promise<Secret> {
     const opening = this.#tokens.get(id) ?? open();
     this.#tokens.set(id, opening);
-    // A failure, such as an unreachable server, is not remembered.
+    // Do not cache a failure, such as an unreachable server.
     opening.catch(() => this.#tokens.delete(id));
     return opening;
   }

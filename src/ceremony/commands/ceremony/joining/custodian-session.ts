@@ -30,7 +30,9 @@ const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
 /** A standby may deny a new ticket until it has caught up, and an election takes seconds. */
 const FAILURE_NOTICE_AFTER_MS = 8000;
-/** The errors that pass: a laptop wakes up, the peers elect an active node, a ticket is bound to the next step. */
+/**
+ * Errors that clear without action: a laptop wakes up, an active node is elected, a ticket is bound to the next step.
+ */
 const TRANSIENT_ERROR_CODES = new Set<string>([
   'server-unreachable',
   'server-timeout',
@@ -46,7 +48,7 @@ const SHARE_NOT_NEEDED_MESSAGE = 'Your share is no longer needed for this step. 
 
 type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
 
-/** The invitation that is being answered. */
+/** The progress of the response to the current invitation. */
 interface Answer {
   readonly invitation: SignedCeremonyInvitation;
   state: AnswerState;
@@ -54,7 +56,7 @@ interface Answer {
   lastError?: string;
 }
 
-/** `resumed`: the administrator has started another session, whose words must be compared. */
+/** The outcome of a session. `resumed`: the administrator started a new one, with new verification words to compare. */
 export type CeremonyJoinSessionResult =
   | { readonly kind: 'ended' }
   | { readonly kind: 'resumed'; readonly next: SignedCeremonyInvitation };
@@ -65,7 +67,7 @@ interface SessionOptions {
   readonly source: ShareSource | undefined;
 }
 
-/** Answers the invitations of one confirmed session, one after the other, until the ceremony ends. */
+/** Responds to the invitations of one confirmed session, in order, until the ceremony ends. */
 export class CeremonyJoinSession {
   readonly #setting: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
@@ -74,7 +76,7 @@ export class CeremonyJoinSession {
   readonly #shares: CustodianShareReader;
   readonly #delivery: CustodianReceiptDelivery;
   #current: Answer | undefined;
-  /** The invitation whose ticket opens the mailbox. */
+  /** The invitation whose ticket authenticates to the mailbox. */
   #ticketOf: SignedCeremonyInvitation | undefined;
   #failingSince: number | undefined;
 
@@ -91,7 +93,10 @@ export class CeremonyJoinSession {
     this.#delivery = new CustodianReceiptDelivery(setting, channels);
   }
 
-  /** @throws QuorateError `ceremony-interrupted` if the administrator stops; any error that must stop a custodian. */
+  /**
+   * Runs the session.
+   * @throws QuorateError `ceremony-interrupted` if the administrator stops; any non-transient error.
+   */
   async run(): Promise<CeremonyJoinSessionResult> {
     const { inbox } = this.#channels;
     try {
@@ -134,7 +139,7 @@ export class CeremonyJoinSession {
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
     if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
     const { kind } = await (await openCustodianReceiptJournal(context, participant, invitation, 'home')).read();
-    // With an answer in the journal only the receipt is sent again, and no share.
+    // If the journal has the servers' responses, only the receipt is resent, so no consent is needed.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
     if (decision === 'no') {
       this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
@@ -144,7 +149,9 @@ export class CeremonyJoinSession {
     await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
     await this.#channels.poll();
     if (inbox.isOpen(invitation)) return 'agreed';
-    return this.#skip(kind === 'nothing' ? SHARE_NOT_NEEDED_MESSAGE : 'You have answered this step before.');
+    return this.#skip(
+      kind === 'nothing' ? SHARE_NOT_NEEDED_MESSAGE : 'You have already responded to this ceremony step.',
+    );
   }
 
   async #respond(answer: Answer): Promise<AnswerState> {
@@ -178,7 +185,10 @@ export class CeremonyJoinSession {
     return 'done';
   }
 
-  /** Decrypting the ticket may cost a passphrase, so with a shared folder it waits until a share is given anyway. */
+  /**
+   * Connects to the mailbox with the invitation's ticket. Decrypting the ticket may need a passphrase, so with a shared
+   * folder this is deferred until a share is submitted anyway.
+   */
   async #openMailbox(invitation: SignedCeremonyInvitation, when: 'now' | 'if needed'): Promise<void> {
     const { login, cluster, participant } = this.#setting;
     if (this.#ticketOf === invitation || !login.hasEnclosedTicket(invitation)) return;
@@ -186,7 +196,7 @@ export class CeremonyJoinSession {
     this.#ticketOf = invitation;
     if (when === 'if needed' && participant.keys.needsPassphrase()) {
       this.#say(
-        'Your passphrase decrypts your ticket (Vault token), which is used to fetch the next steps. No share is sent.',
+        'Your passphrase decrypts your ticket (Vault token), which is used to fetch later invitations from the cluster. No share is sent.',
       );
     }
     try {
@@ -203,7 +213,7 @@ export class CeremonyJoinSession {
     }
   }
 
-  /** Without a shared folder the custodian would otherwise wait for an invitation that cannot arrive. */
+  /** Reports a mailbox that keeps failing. Without a shared folder, the custodian would otherwise wait forever. */
   #reportMailboxFailure(): void {
     const failure = this.#channels.sharesFolder(this.#first) ? undefined : this.#channels.mailbox?.failure;
     if (failure === undefined) this.#failingSince = undefined;
@@ -228,12 +238,14 @@ export class CeremonyJoinSession {
     if (word === 'receipt') this.#delivery.print();
     else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
     else if (!(await this.#addTyped(line ?? ''))) {
-      this.#say('That is not an invitation or an invitation file. You can also type "receipt", "again" or "stop".');
+      this.#say(
+        'That is not an invitation or an invitation file. You can also type "receipt" to print your signed receipt, "again" to reconsider sending your share, or "stop" to leave.',
+      );
     }
     return undefined;
   }
 
-  /** Takes a pasted invitation, or the name of its file. */
+  /** Adds a pasted invitation, or the one in the named file, to the inbox. */
   async #addTyped(line: string): Promise<boolean> {
     const { cwd, env } = this.#setting.context;
     const file = resolveUserEnteredPath(line, cwd, env);
@@ -270,7 +282,10 @@ export class CeremonyJoinSession {
     return { kind: 'ended' };
   }
 
-  /** The copy of the roster is for an emergency before the reviewed one arrives: the old roster refuses the new share. */
+  /**
+   * Saves a copy of the new roster and returns advice about the new share. The copy is for an emergency before the
+   * reviewed roster arrives, because the old roster rejects the new share.
+   */
   async #describeNewShare({ generation, cluster }: StoredCustodianShare, roster: Roster): Promise<readonly string[]> {
     const { context, participant } = this.#setting;
     const copy = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
@@ -279,7 +294,7 @@ export class CeremonyJoinSession {
       ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
       `  ${formatRelativePath(context.cwd, participant.home)}`,
       ...wrapLines(
-        'Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of it:',
+        'Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of the new roster:',
       ),
       `  ${formatRelativePath(context.cwd, copy)}`,
     ];

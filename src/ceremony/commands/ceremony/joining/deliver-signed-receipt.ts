@@ -14,7 +14,7 @@ import {
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 400;
-/** After this long without a confirmation the custodian is asked to hand over the receipt. */
+/** The wait for a confirmation, after which the custodian is asked to deliver the receipt manually. */
 const CONFIRMATION_TIMEOUT_MS = 20_000;
 
 interface OutgoingReceipt {
@@ -27,7 +27,7 @@ interface OutgoingReceipt {
   isHandedOver: boolean;
 }
 
-/** Sends the custodian's messages, and reports whether a receipt has arrived. A sent receipt is not a received one. */
+/** Sends the custodian's messages, and reports whether the administrator has confirmed the receipt. */
 export class CustodianReceiptDelivery {
   readonly #setting: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
@@ -38,7 +38,10 @@ export class CustodianReceiptDelivery {
     this.#channels = channels;
   }
 
-  /** Returns at once if no channel reaches the administrator. @throws StaleInvitationError if others have given enough shares. */
+  /**
+   * Waits for the custodian's turn to submit. Returns immediately if no channel reaches the administrator.
+   * @throws StaleInvitationError if other custodians have submitted enough shares.
+   */
   async waitForTurn(invitation: SignedCeremonyInvitation): Promise<void> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
@@ -69,7 +72,7 @@ export class CustodianReceiptDelivery {
     await this.advance();
   }
 
-  /** To be called after each poll. */
+  /** Sends the pending receipt if needed, and reports its status. Call after each poll. */
   async advance(): Promise<void> {
     const outgoing = this.#outgoing;
     if (outgoing === undefined || outgoing.isSettled) return;
@@ -92,7 +95,8 @@ export class CustodianReceiptDelivery {
   }
 
   print(): void {
-    if (this.#outgoing === undefined) this.#say('You have not signed a receipt for this step yet.');
+    if (this.#outgoing === undefined)
+      this.#say('You have not signed a receipt (your response to the invitation) for this ceremony step yet.');
     else this.#setting.context.output.say(`\n${this.#outgoing.line}\n`);
   }
 
@@ -101,8 +105,10 @@ export class CustodianReceiptDelivery {
     outgoing.isHandedOver = true;
     const problem = outgoing.isSent
       ? 'The administrator has not confirmed your signed receipt.'
-      : 'Your signed receipt cannot be delivered automatically.';
-    this.#say(`${problem} It contains no share. Type "receipt" to print it for a chat, or send this file:`);
+      : 'Your signed receipt cannot be delivered automatically to the administrator.';
+    this.#say(
+      `${problem} The receipt is your response to this step, and contains no share. Type "receipt" to print it as a line to paste into a message, or send this file:`,
+    );
     output.say(formatRelativePath(cwd, outgoing.file));
     this.#say('Paste the next invitation here, or the name of its file. Type "stop" when the ceremony is over.');
   }

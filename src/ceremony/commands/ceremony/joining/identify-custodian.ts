@@ -18,7 +18,7 @@ import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
 
 /** An SSH key that signs receipts. */
 export interface CustodianReceiptSigningKey {
-  /** For messages. */
+  /** The key's name in messages. */
   readonly label: string;
   readonly fingerprint: string;
   sign(bytes: Uint8Array): Promise<Uint8Array>;
@@ -32,7 +32,7 @@ export interface CustodianJoiningCeremony {
   readonly keys: CustodianKeys;
   /** Decrypts with the key from `custodian init`, or else with gpg. */
   readonly gpg: GpgCli;
-  /** Two if a rotation moves the custodian from an SSH key of their own to the key from `custodian init`. */
+  /** Two keys if a rotation moves the custodian from a personal SSH key to the key from `custodian init`. */
   readonly signingKeys: readonly CustodianReceiptSigningKey[];
 }
 
@@ -41,7 +41,11 @@ interface Identification {
   readonly key?: string | undefined;
 }
 
-/** Finds the custodian's name: the option, else the name that the ceremony has for their key. @throws QuorateError `usage`. */
+/**
+ * Identifies the custodian: by `--as`, else by the name that the ceremony lists for their SSH key, else by the name of
+ * their custodian key.
+ * @throws QuorateError `usage`.
+ */
 export async function identifyCustodian(
   context: CommandContext,
   keys: CustodianKeys,
@@ -83,7 +87,7 @@ async function loadSshSigningKey(context: CommandContext, key: string): Promise<
   };
 }
 
-/** Lists the holders of the wanted shares, and then the script's custodians, with their SSH fingerprints. */
+/** Lists the holders of the requested shares, then the script's custodians, with their SSH fingerprints. */
 export function listInvitedCustodians(
   { roster }: CeremonyInvitation,
   { script }: LoadedCeremonyScript,
@@ -94,7 +98,11 @@ export function listInvitedCustodians(
   ];
 }
 
-/** To be called before a share is given, because a receipt by another key is refused. @throws QuorateError `key-unusable`. */
+/**
+ * Selects the key with the `listed` fingerprint. Call before submitting a share, because a receipt signed by another
+ * key is rejected.
+ * @throws QuorateError `key-unusable`.
+ */
 export function chooseReceiptSigningKey(
   { name, signingKeys }: CustodianJoiningCeremony,
   listed: string | undefined,
@@ -110,15 +118,15 @@ export function chooseReceiptSigningKey(
   });
 }
 
-/** Returns the folder in which an open `join` keeps the receipts of one ceremony. */
+/** Returns the folder in which an interactive `join` keeps the receipts of one ceremony. */
 export const resolveCustodianReceiptFolder = (
   { home }: CustodianJoiningCeremony,
   { ceremony }: CeremonyInvitation,
 ): string => join(home, 'ceremonies', ceremony);
 
 /**
- * Opens the journal of one invitation. A journal that either form of `join` has begun is continued by the other,
- * because a server counts a new share twice if it is given twice.
+ * Opens the journal of one invitation. A journal started by either form of `join` is continued by the other, because a
+ * server counts a new share twice if it is submitted twice.
  */
 export async function openCustodianReceiptJournal(
   { cwd }: Pick<CommandContext, 'cwd'>,

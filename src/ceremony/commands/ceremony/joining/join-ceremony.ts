@@ -78,7 +78,10 @@ async function joinOneStep(
   );
 }
 
-/** @returns an invitation of the session that has resumed the ceremony, if that is how this session ended. */
+/**
+ * Runs one session.
+ * @returns an invitation of the next session if the ceremony was resumed, else undefined.
+ */
 async function joinSession(
   context: CommandContext,
   keys: CustodianKeys,
@@ -100,7 +103,7 @@ async function joinSession(
     }).run();
     if (end.kind === 'ended') return undefined;
     context.output.say();
-    context.output.say('The ceremony was resumed, with new verification words.');
+    context.output.say('The ceremony was resumed. Compare its new verification words with the administrator.');
     return end.next;
   });
 }
@@ -123,7 +126,10 @@ async function withJoinContext<T>(
   }
 }
 
-/** Without this check a mistyped name would wait through the whole ceremony. @throws QuorateError `share-owner`. */
+/**
+ * Checks that the name is a custodian's. With a mistyped name, `join` would wait through the whole ceremony.
+ * @throws QuorateError `share-owner`.
+ */
 function assertTakesPart(
   { participant, loaded }: CeremonyJoinContext,
   invitation: CeremonyInvitation,
@@ -143,9 +149,13 @@ async function waitInFolder(
   { once }: CeremonyJoinOptions,
 ): Promise<CeremonyInvitation> {
   if (once) {
-    throw new QuorateError('usage', 'taking part in a single ceremony step requires an invitation file, not a folder', {
-      hint: 'To wait for an invitation in a folder, run the command at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
-    });
+    throw new QuorateError(
+      'usage',
+      'a folder can be watched only in an interactive session; to respond to a single ceremony step, give the invitation file',
+      {
+        hint: 'To wait for an invitation in a folder, run the command at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
+      },
+    );
   }
   for (let polls = 0; ; polls += 1) {
     await channels.poll();

@@ -39,7 +39,7 @@ interface RestoreJoinOptions extends SingleCeremonyStepOptions {
 }
 
 /**
- * Hands a custodian's piece of a backup to the restoring node. The custodian's own quorate.yaml decides which node that is:
+ * Sends a custodian's backup piece to the restoring MPC node. The custodian's own quorate.yaml identifies that node:
  * its pinned key must have signed the recipient key. No server is contacted.
  */
 export async function joinShareRestoreCeremony(
@@ -103,7 +103,10 @@ export async function joinShareRestoreCeremony(
   }
 }
 
-/** Only the message that the manifest names is decrypted, so an invitation cannot use the custodian's key for another. */
+/**
+ * Reads the backup piece. Decrypts only the message that the manifest lists, so that an invitation cannot make the
+ * custodian's key decrypt another.
+ */
 async function readPiece(
   context: CommandContext,
   { source, participant: { gpg } }: RestoreJoinOptions,
@@ -116,7 +119,7 @@ async function readPiece(
   if (sha256(message) === encrypted) return gpg.decrypt(message, options);
   throw new QuorateError(
     'invitation-invalid',
-    `the ceremony invitation does not contain ${name}'s part of the passphrase that decrypts the backup`,
+    `the ceremony invitation does not contain ${name}'s part of the passphrase for the MPC node's key share backup`,
     {
       hint: 'Take your encrypted part of the backup passphrase from another copy of the backup, and pass it with --share-file.',
     },
@@ -140,7 +143,7 @@ function showRequest(
         ? 'a trial restore: the share is only decrypted and verified'
         : 'the share is restored to the MPC node',
     ],
-    ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
+    ['recipient', `${node}; the request is signed by that node's key in your quorate.yaml`],
     ['words', deriveVerificationWords(invitation).join(' ')],
   ] as const;
   output.say();

@@ -16,7 +16,7 @@ export interface SingleCeremonyStepOptions {
   readonly keep?: string | undefined;
 }
 
-/** Answers one invitation and prints the receipt, which the custodian hands over. */
+/** Responds to one invitation and prints the receipt for the custodian to deliver. */
 export async function joinSingleCeremonyStep(
   setting: CeremonyJoinContext,
   invitation: CeremonyInvitation,

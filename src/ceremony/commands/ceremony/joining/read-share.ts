@@ -11,7 +11,7 @@ import { parseShare, type Share } from '../../../shares/share.ts';
 import { readShareFromPromptedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
 import type { CustodianJoiningCeremony } from './identify-custodian.ts';
 
-/** The errors that asking again does not fix. */
+/** Error codes for which prompting again does not help. */
 const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
 
 export interface RequestedShare {
@@ -19,16 +19,16 @@ export interface RequestedShare {
   readonly otherRosters: readonly Roster[];
   /** The names of the cluster to which the share would go, from the custodian's own configuration. */
   readonly clusterNames: readonly string[];
-  /** `the old shares`, as the invitation says. */
+  /** The invitation's description of the shares, such as `the old shares`. */
   readonly wanted: string;
 }
 
-/** Finds the custodian's share: in the share store, in the file that they named, or by asking. */
+/** Reads the custodian's share from the share store, the named file or a prompt. */
 export class CustodianShareReader {
   readonly #context: CommandContext;
   readonly #participant: CustodianJoiningCeremony;
   readonly #source: ShareSource | undefined;
-  /** Shares that were typed or read from a file, by fingerprint. A rotation wants the old share twice. */
+  /** Shares entered at a prompt, by fingerprint. A rotation requests the old share twice. */
   readonly #entered = new Map<string, Secret>();
 
   constructor(context: CommandContext, participant: CustodianJoiningCeremony, source?: ShareSource) {
@@ -37,13 +37,16 @@ export class CustodianShareReader {
     this.#source = source;
   }
 
-  /** Reads the named file or descriptor, and nothing else. @throws as `validateShareAgainstRoster` if it has another share. */
+  /**
+   * Reads the share only from `source`.
+   * @throws as `validateShareAgainstRoster` if it holds a different share.
+   */
   async readNamed(source: ShareSource, request: RequestedShare): Promise<Share> {
     const { signal } = this.#context;
     return this.#admit(await readShareSource(this.#context, this.#participant.gpg, source, { signal }), request);
   }
 
-  /** Returns the share that the roster has for the custodian. The caller wipes it. */
+  /** Returns the share that the roster lists for the custodian. The caller wipes it. */
   async read(request: RequestedShare): Promise<Share> {
     const { home, name, keys } = this.#participant;
     const entered = this.#entered.get(this.#fingerprint(request));
@@ -97,7 +100,7 @@ export class CustodianShareReader {
     }
   }
 
-  /** Takes over `text`. */
+  /** Parses `text` and checks the share against the roster. Wipes `text`. */
   #admit(text: Secret, { roster, otherRosters }: RequestedShare): Share {
     let share: Share | undefined;
     try {

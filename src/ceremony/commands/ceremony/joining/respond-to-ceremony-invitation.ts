@@ -37,18 +37,18 @@ export interface CeremonyJoinContext {
   readonly context: CommandContext;
   readonly participant: CustodianJoiningCeremony;
   readonly loaded: LoadedCeremonyScript;
-  /** From the custodian's own quorate.yaml. */
+  /** The cluster from the custodian's own quorate.yaml. */
   readonly cluster: ConnectedCluster;
   readonly login: CustodianAuthenticator;
 }
 
 interface StepOptions {
   readonly journal: CustodianReceiptJournal;
-  /** Called after the servers were checked and before the share is read. It throws to refuse. */
+  /** Called after the servers are checked and before the share is read. Throws to refuse. */
   readonly review?: (joining: InvitationWithCustodianClusterConfig, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: RequestedShare) => Promise<Share>;
-  /** Called with the share in hand, right before it is sent. It throws if the share is no longer needed. */
+  /** Called after the share is read, just before it is sent. Throws if the share is no longer needed. */
   readonly waitForTurn?: () => Promise<void>;
   /** Called with a new share, still encrypted, before the proof is signed. */
   readonly onNewShare?: (message: Uint8Array) => Promise<void>;
@@ -60,8 +60,8 @@ export interface SignedCustodianReceipt {
 }
 
 /**
- * Answers one invitation: checks the servers, gives the share, and signs the receipt. Each part is written to the
- * journal before the next begins, so that a second call continues, and never gives a share that would count twice.
+ * Responds to one invitation: checks the servers, submits the share and signs the receipt. Each stage is journaled
+ * before the next begins, so that a second call resumes and never submits a share that would count twice.
  */
 export async function answerCeremonyInvitation(
   setting: CeremonyJoinContext,
@@ -135,7 +135,10 @@ export async function answerCeremonyInvitation(
   return sign(body);
 }
 
-/** The share is stored before the proof exists: with the last proof, the ceremony can put it into effect. */
+/**
+ * Decrypts and stores the new share, and returns the receipt with the proof of decryption. The share is stored before
+ * the proof is signed, because the last proof lets the ceremony put the new shares into effect.
+ */
 async function proveShare(
   { keys, home, name: holder }: CustodianJoiningCeremony,
   joining: InvitationWithCustodianClusterConfig,
@@ -159,7 +162,7 @@ async function proveShare(
   const { generation, ceremony } = joining.invitation;
   const fingerprint = { salt: body.proof?.salt ?? '', sha256: body.fingerprint.slice('sha256:'.length) };
   const entry = { cluster: joining.cluster.name, holder, ceremony, x: body.x, fingerprint };
-  // Invitations of earlier versions name no generation. Their join is for one step, which keeps a copy.
+  // Invitations from earlier versions have no generation. They are joined as a single step, which keeps a copy.
   if (generation !== undefined) await saveCustodianShare(home, { ...entry, generation }, message);
   await onNewShare?.(message);
   return body;

@@ -13,7 +13,7 @@ import type { Roster } from '../../../roster/schema.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
-/** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */
+/** Input is dropped for this long after a prompt is withdrawn, so that a late answer cannot go to the next prompt. */
 const WITHDRAWAL_PAUSE_MS = 2000;
 
 export type ShareConsentDecision = 'yes' | 'no' | 'withdrawn';
@@ -23,7 +23,7 @@ export class ShareConsentPrompt {
   readonly #setting: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
   readonly #ownRoster: Roster | undefined;
-  /** The fingerprint of the old share whose test the custodian has agreed to. It is good for one invitation. */
+  /** The fingerprint of the old share whose test the custodian has agreed to. Valid for one invitation. */
   #oldShare: string | undefined;
 
   constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
@@ -58,7 +58,9 @@ export class ShareConsentPrompt {
     return decision;
   }
 
-  /** The share store decides whether the wanted share is the new one: the invitation's own words are not trusted. */
+  /**
+   * Names the requested share. The share store decides whether it is the new one; the invitation's text is untrusted.
+   */
   async #nameShare({ roster, ceremony, step }: SignedCeremonyInvitation): Promise<string> {
     const { home, name } = this.#setting.participant;
     if (roster === undefined) return 'share';
@@ -66,7 +68,7 @@ export class ShareConsentPrompt {
     return step.id === RETIRE_OLD_SHARES_STEP ? 'old share' : 'share';
   }
 
-  /** The question is withdrawn when other custodians have given enough shares. */
+  /** Asks for consent. The prompt is withdrawn once other custodians have submitted enough shares. */
   async #confirm(question: string, invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
     const { prompts, signal } = this.#setting.context;
     const [withdrawn, answered] = [new AbortController(), new AbortController()];

@@ -9,7 +9,7 @@ import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapLines } from '../../../../core/text-layout.ts';
 
-/** What the custodian compares before they are asked for anything. */
+/** Prints the invitation for the custodian to review before any prompt. */
 export function showCeremonyInvitation(
   output: CommandContext['output'],
   { invitation, loaded, cluster, custodian }: InvitationWithCustodianClusterConfig,
@@ -44,7 +44,9 @@ export function showCeremonyInvitation(
   output.say();
 }
 
-/** Shows the comments too: a line that looks like a comment can be part of what a plan writes. */
+/**
+ * Prints the script, including comments: a line that looks like a comment can be part of the data that a plan writes.
+ */
 export function showCeremonyScript(output: CommandContext['output'], script: string): void {
   for (const line of script.split(/\r?\n/).filter((one) => one.trim() !== '')) {
     // A control character could hide the line that matters.
@@ -53,8 +55,8 @@ export function showCeremonyScript(output: CommandContext['output'], script: str
 }
 
 /**
- * Whether the administrator sees the same, told by the words.
- * @throws QuorateError `cancelled`; `invitation-invalid` when `words` are others; `terminal-needed`.
+ * Checks, by the verification words, that the custodian and the administrator have the same invitation.
+ * @throws QuorateError `cancelled`; `invitation-invalid` if `words` do not match; `terminal-needed`.
  */
 export async function confirmVerificationWords(
   { prompts }: CommandContext,

@@ -3,7 +3,7 @@ import { formatRelativePath } from '../../../../core/text-layout.ts';
 import type { CustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
 import { formatPeerResponsesToSubmittedShare, type CustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 
-/** Prints a receipt for the custodian to hand over. */
+/** Prints a receipt for the custodian to deliver. */
 export function showCustodianReceipt(
   context: CommandContext,
   journal: CustodianReceiptJournal,
