@@ -21,7 +21,7 @@ const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_CER
 
 type DrillScript = v.InferOutput<typeof drillScript>;
 
-/** Proves that the custodians who are there can open the cluster, and changes nothing on it. */
+/** Verifies that the shares of the custodians present are valid, without changing the cluster's keys. */
 export const drillCeremony: CeremonyKind<DrillScript> = {
   name: 'drill',
   schema: drillScript,
@@ -80,7 +80,7 @@ function drillStep(): CeremonyStep {
   };
 }
 
-/** What a drill must not change, in words. */
+/** Describes the state that a drill must not change: share counts, rotation status and keyring term. */
 async function describeKeyState(run: CeremonyContext, purpose: KeyRotationKind): Promise<string> {
   return withActiveNodeChangeDetection(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();

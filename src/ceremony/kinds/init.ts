@@ -30,7 +30,7 @@ import {
 import { unsealNewClusterStep } from './init/unseal.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
-/** Either everybody has a key, or the script says in so many words that nobody has. */
+/** Checks that every recipient has an OpenPGP key, or that none has and the script sets `insecure-plain-shares`. */
 function validatePgpKeys(script: InitScript): string[] {
   const keyless = script.custodians.filter(({ pgp }) => pgp === undefined).map(({ name }) => name);
   if (script['insecure-plain-shares']) {
@@ -45,21 +45,21 @@ function validatePgpKeys(script: InitScript): string[] {
   ];
 }
 
-/** What is certain to stop the ceremony at its end is said before anybody acts. */
+/** Fails in preflight if the script has no `ceremony-login`, which would otherwise stop the ceremony at its end. */
 function checkBreakGlassAccess(script: InitScript): PreflightFinding[] {
   if (script['ceremony-login'] !== undefined || script.namespace !== undefined) return [];
   return [
     failedCheck(
       'way-back',
       'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the ceremony would stop before revoking the root token',
-      'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`.',
+      'Run `quorate ceremony new init` to generate a script with the `ceremony-login` setting.',
     ),
   ];
 }
 
 /**
- * A server that lost its disk looks like a new one. Where a roster says that the cluster had keys, those that do not
- * answer may still have its data, and an init would make a second cluster beside it.
+ * Fails if a roster exists and a peer is unreachable. A server that lost its disk looks like a new one; the unreachable
+ * peers may still hold the cluster's data, and an init would create a second cluster.
  */
 function checkUnreachablePeers(
   script: InitScript,
@@ -72,12 +72,15 @@ function checkUnreachablePeers(
     failedCheck(
       'uninitialised',
       `the roster shows that this cluster was already initialised, and ${silent.join(', ')} may still have its data`,
-      'Start and unseal those peers, so that empty servers join them. For a new cluster, remove the old roster from quorate.yaml.',
+      'Start and unseal the unreachable peers, so that the empty servers can join them. For a new cluster, remove the old roster from quorate.yaml.',
     ),
   ];
 }
 
-/** OpenBao reads its audit devices from its configuration, where they cannot be seen before it is initialised. */
+/**
+ * Checks that the script enables an audit device on HashiCorp Vault. OpenBao reads its audit devices from its
+ * configuration, which cannot be inspected before init.
+ */
 function checkAuditDevice(script: InitScript, surveys: readonly PeerStatus[]): PreflightFinding[] {
   if (script.audit === 'none' || !surveys.some(({ seal }) => seal?.flavour === 'vault')) return [];
   if (script['first-writes'].some(({ path }) => path.startsWith('sys/audit/'))) return [];
@@ -85,14 +88,14 @@ function checkAuditDevice(script: InitScript, surveys: readonly PeerStatus[]): P
     failedCheck(
       'audit',
       'the ceremony script enables no audit device, and HashiCorp Vault has none by default',
-      'Add to first-writes: { path: sys/audit/file, data: { type: file, options: { file_path: /var/log/vault/audit.log } } }',
+      'Add to the `first-writes` list in the ceremony script: { path: sys/audit/file, data: { type: file, options: { file_path: /var/log/vault/audit.log } } }',
     ),
   ];
 }
 
 /**
- * After a restart OpenBao 2.7.2 cannot unseal a namespace again in which another one has a seal of its own: it reads the
- * inner one's mounts with the outer one's key. Both are lost then.
+ * Rejects a sealable namespace inside another. After a restart, OpenBao 2.7.2 cannot unseal the outer namespace,
+ * because it reads the inner one's mounts with the outer one's key. Both are then lost.
  */
 async function checkNestedSeals(
   script: InitScript,
@@ -117,8 +120,8 @@ async function checkNestedSeals(
 }
 
 /**
- * Takes an empty cluster to an unsealed one whose shares all custodians can read, with a way back in and no root token.
- * Everything that can fail for a reason known beforehand fails in `preflight`, while starting over costs nothing.
+ * Initialises and unseals a cluster, verifies that every custodian can decrypt their share, creates the ceremony
+ * credentials and revokes the root token. Predictable failures are caught in `preflight`, before any change.
  */
 export const initCeremony: CeremonyKind<InitScript> = {
   name: 'init',

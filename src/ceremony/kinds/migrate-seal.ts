@@ -38,8 +38,9 @@ import { endpointPath } from '../../vault/api/commands.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 
 /**
- * Puts the cluster's keys under another seal, peer by peer, while it serves: Shamir to an auto-unseal seal, back, or
- * from one of these to another. What opened it before authorises it: unseal shares become recovery shares, or back.
+ * Migrates the cluster to another seal, peer by peer, while it keeps serving: from Shamir to auto-unseal, back, or
+ * between two auto-unseal seals. The existing shares authorise the migration; unseal keys become recovery keys, or the
+ * reverse.
  */
 export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
   name: 'migrate-seal',
@@ -98,7 +99,7 @@ export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
 
   steps: (script): readonly CeremonyStep[] => [
     ...[
-      // The lock stays, as anything that is kept in the cluster does, while its seal is changed.
+      // The lock is stored in the cluster and, like all other data, survives the migration.
       { ...createRotationLockStep(), done: hasMigrationStarted },
       preMigrationSnapshotStep(script),
       migrateStandbysStep(script),
@@ -131,7 +132,7 @@ function remoteUnsupportedFinding(): PreflightFinding {
   };
 }
 
-/** Vault 1.14.0 reports the old seal's type throughout a migration, so that no stage of it can be checked. */
+/** Vault 1.14.0 reports the old seal type throughout a migration, so its progress cannot be checked. */
 function oldVaultFinding(version: string): PreflightFinding {
   return {
     code: 'flavour',
@@ -146,14 +147,14 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
   const shares = getUnsealOrRecoveryShareType(script.to);
   return {
     id: 'retire',
-    title: `verify that existing data is readable and the peers form one cluster; mark the roster as ${shares} shares`,
+    title: `verify that existing data is readable and the peers form one cluster; record in the roster that the shares are now ${shares} shares`,
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {
       await waitForRaftReplication(run, true);
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
-      // The lock was written under the old seal.
+      // The lock was written under the old seal, so reading it shows that existing data is readable.
       if (!(await withActivePeerSession(run, (session) => holdsCeremonyLock(run, session)))) {
         throw new QuorateError(
           'server-response',

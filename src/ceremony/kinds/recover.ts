@@ -13,8 +13,8 @@ import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /**
- * Brings the old shares, or the old root key, back from a snapshot, when a rotation was only partly written and no peer opens any more.
- * While a single peer is unsealed this is the wrong way: resuming the rotation then loses nothing.
+ * Restores the old shares or root key from a snapshot, after a partly written rotation left no peer able to unseal.
+ * While any peer is still unsealed, resume the rotation instead, which loses no data.
  */
 export const recoverCeremony: CeremonyKind<RecoverScript> = {
   name: 'recover',
@@ -32,7 +32,7 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
       code: 'all-sealed',
       severity: hopeless ? 'ok' : 'error',
       message: `${peer.name} is unsealed${hopeless ? '; the rotation found that neither the new nor the old shares are valid' : ''}`,
-      fix: 'Do not restart or seal any peer. Resume the rotation: while a peer is unsealed, that repairs the cluster without data loss.',
+      fix: 'Do not restart or seal any peer. Resume the rotation instead: it can repair the cluster without data loss as long as one peer is unsealed.',
     }));
     if (open.length === 0) {
       const states = surveys.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');

@@ -13,7 +13,7 @@ import { hasRestartBegun, isPeerRestarted } from './restart/restart-progress.ts'
 import { RollingRestart } from './restart/rolling-restart.ts';
 import { type RestartScript, restartScriptSchema } from './restart/script.ts';
 
-/** Restarts or upgrades the peers one at a time, while the cluster serves. */
+/** Restarts or upgrades the peers one at a time, while the cluster keeps serving. */
 export const restartCeremony: CeremonyKind<RestartScript> = {
   name: 'restart',
   schema: restartScriptSchema,
@@ -24,7 +24,7 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
       : ['namespace: not supported, because a restart applies to the whole cluster']),
   ],
   preflight: runRestartPreflight,
-  // The shares are proved by a drill.
+  // A drill verifies the shares.
   remoteNeeds: (_script, seal) =>
     seal?.type === 'shamir' ? { usesRoster: true, operation: 'rotate-root-key' } : undefined,
 
@@ -36,7 +36,7 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
       {
         id: 'prove',
         title:
-          'enter the shares once and have the server verify them (a drill); with auto-unseal, test the seal instead',
+          'custodians enter their shares once, and the server verifies them; with auto-unseal, test the seal instead',
         who: 'custodians',
         done: hasRestartBegun,
         run: (run) => rolling.proveUnseal(run),

@@ -24,7 +24,7 @@ import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-backup-passphrase.ts';
 import { type RestoreMpcShareScript, restoreMpcShareScriptSchema } from './restore-share/script.ts';
 
-/** Restores one node's share from its backup, on that node. No other node's share is involved. */
+/** Restores an MPC node's key share from its backup, on that node. No other node's share is involved. */
 export const restoreMpcShareCeremony: CeremonyKind<RestoreMpcShareScript> = {
   name: 'restore-share',
   schema: restoreMpcShareScriptSchema,
@@ -34,7 +34,9 @@ export const restoreMpcShareCeremony: CeremonyKind<RestoreMpcShareScript> = {
       ? []
       : ["namespace: not supported here; the MPC node's namespace is set in quorate.yaml"]),
     ...(script.trial && script['go-back']
-      ? ['trial (only test the backup) and go-back (revert to an earlier key share version) cannot be combined']
+      ? [
+          'the settings trial (only test the backup) and go-back (revert to an earlier key share version) cannot be combined',
+        ]
       : []),
   ],
   preflight,
@@ -46,7 +48,7 @@ const READ_BACK = 'share-read-back';
 
 type RestoreTarget = ShareBackupSource & MpcWalletNode & BackupRestoreState & { readonly shares: Uint8Array };
 
-/** Verifies the backup, and compares it with the node. It is repeated in every step, because a ceremony can be resumed. */
+/** Verifies the backup and compares it with the MPC node. Every step calls this, because a ceremony can be resumed. */
 async function inspect(script: RestoreMpcShareScript, run: PreflightContext): Promise<RestoreTarget> {
   if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony must run on the MPC node itself');
   const folder = resolve(run.scriptFolder, script.backup);
@@ -115,7 +117,7 @@ function epochFindings(
   }
   if (script['go-back']) {
     return epoch < committed
-      ? [passedCheck('epoch', `the MPC nodes revert their key shares from epoch ${committed} to epoch ${epoch}`)]
+      ? [passedCheck('epoch', `the MPC nodes revert from key share epoch ${committed} to the earlier epoch ${epoch}`)]
       : [
           failedCheck(
             'epoch',
@@ -125,7 +127,7 @@ function epochFindings(
         ];
   }
   if (epoch < committed) {
-    const fix = `Use the backup of key share version (epoch) ${committed}. If there is none, all MPC nodes must revert: use --go-back.`;
+    const fix = `Use the backup of the current epoch (version of the key shares), ${committed}. If there is none, all MPC nodes must revert to this backup's epoch: use --go-back.`;
     return [
       failedCheck(
         'epoch',
@@ -137,7 +139,7 @@ function epochFindings(
   const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every MPC node's KV store is lost, override this check with --accept.`;
   return [
     isInStore
-      ? passedCheck('commit-record', `key share epoch ${epoch} is the last committed one in the MPC node's KV store`)
+      ? passedCheck('commit-record', `key share epoch ${epoch} is the current one according to the MPC node's KV store`)
       : failedCheck(
           'commit-record',
           `the MPC node's KV store does not record key share epoch ${epoch} as committed, so a later epoch may exist`,
@@ -146,12 +148,12 @@ function epochFindings(
   ];
 }
 
-/** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
+/** Collects the pieces, then decrypts and stores the share. This is one step because both exist only in memory. */
 function openStep(script: RestoreMpcShareScript): CeremonyStep {
   const end = script.trial
     ? 'checked'
     : script['go-back']
-      ? 'staged as the next key share version (epoch)'
+      ? 'stored as a pending new key share version'
       : 'stored again';
   return {
     id: 'open',
@@ -181,7 +183,7 @@ function openStep(script: RestoreMpcShareScript): CeremonyStep {
 async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
   const { header } = signed.manifest;
   const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
-  const finding = `the backup holds the key share that the MPC node ${header.node} staged for epoch ${header.epoch}`;
+  const finding = `the backup holds the key share that the MPC node ${header.node} stored for key share epoch ${header.epoch}`;
   const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
   await run.record({ event: 'check', code: OPENED, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
@@ -211,7 +213,7 @@ function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
       run.people.say(
         script['go-back']
           ? `  Next, revert every other MPC node to key share version (epoch) ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
-              `Then run quorate shares refresh ${wallet} on every MPC node, and also as an operator.`
+              `Then run quorate shares refresh ${wallet} on every MPC node, and have an operator run it too.`
           : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
       );
     },

@@ -35,7 +35,7 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 
-/** Restores any Raft snapshot: into an empty peer, which the others then join, or in place. */
+/** Restores a Raft snapshot, either in place or to an empty peer that the other peers then join. */
 export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
   name: 'restore-snapshot',
   schema: restoreSnapshotScriptSchema,
@@ -49,7 +49,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
       : []),
   ],
   preflight: runRestorePreflight,
-  // A drill proves the shares before standbys are restarted. The roster that counts depends on the snapshot.
+  // A drill verifies the shares before standbys are restarted. The applicable roster depends on the snapshot.
   remoteNeeds: (script, seal, cluster) =>
     script['in-place'] && seal?.type === 'shamir' && needsStandbyRestart(seal, cluster)
       ? { usesRoster: false, operation: 'rotate-root-key' }
@@ -99,7 +99,7 @@ function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): Snapsh
   };
 }
 
-/** The shares come first, so that a wrong roster shows before a server is touched. */
+/** Checks the snapshot and collects its shares first, so that a wrong roster is detected before any server changes. */
 function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): CeremonyStep {
   return {
     id: 'check',
@@ -117,8 +117,9 @@ function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): Ceremon
 }
 
 /**
- * A roster of other unseal shares replaces the current one only if its shares have opened the snapshot in this ceremony.
- * Recovery shares are not given, so their roster is put in place, and left to a drill.
+ * Reports whether the snapshot's roster may replace the current one. A roster of different unseal shares may only if
+ * those shares decrypted the snapshot in this ceremony. Recovery shares are never submitted here, so their roster is
+ * installed and left for a drill to verify.
  */
 function mayReplaceRoster(run: CeremonyContext, { snapshot, roster }: ChosenSnapshot): boolean {
   if (snapshot.seal !== 'shamir' || areSnapshotSharesVerified(run) || roster === undefined || run.roster === undefined)
@@ -132,7 +133,7 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
   const drill = 'Do not destroy any shares until quorate drill has verified a set.';
   if (!mayReplaceRoster(run, choice)) {
     return [
-      `The roster is unchanged: none of its shares (generation ${roster.generation}) was verified against the snapshot. ${drill}`,
+      `The roster is unchanged, because no share in the snapshot's roster (generation ${roster.generation}) was verified against the snapshot. ${drill}`,
     ];
   }
   const isProved = areSnapshotSharesVerified(run);
@@ -142,10 +143,13 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
       : [`No share was tested against the snapshot. ${drill}`];
   }
   const valid = `The shares of generation ${roster.generation} ${isProved ? 'are' : 'should be'} valid again.`;
-  return [`${valid} If one of them was exposed, rotate them now.${isProved ? '' : ` ${drill}`}`];
+  return [`${valid} If one of those shares was exposed, rotate the shares now.${isProved ? '' : ` ${drill}`}`];
 }
 
-/** The preflight may be days old when a ceremony is resumed, and a copy with auto-unseal is live at once. */
+/**
+ * Checks again that the original cluster is stopped: on resume the preflight may be days old, and a restored copy with
+ * auto-unseal goes live at once.
+ */
 async function assertOldClusterOff(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
   const { snapshot } = await reloadChosenSnapshot(run, script);
   const finding = await checkOldClusterStopped(snapshot, run.cluster, await fetchClusterStatus(run, SURVEY_TIMEOUT_MS));
@@ -165,11 +169,15 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
       : [
           `To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safety}`,
         ]),
-    ...(script.join ? [] : ['The other peers must start with empty data folders, and join. See docs/recovery.md.']),
+    ...(script.join
+      ? []
+      : [
+          'The peers that were not restored must start with empty data folders, and join the restored peer. See docs/recovery.md.',
+        ]),
   ];
 }
 
-/** A snapshot that a ceremony took holds that ceremony's lock. */
+/** Releases a ceremony lock that was restored with the snapshot: a snapshot taken by a ceremony contains its lock. */
 async function releaseReturnedLock(run: CeremonyContext, session: PeerSession): Promise<void> {
   const state = await readCeremonyLock(session);
   const time = await readCeremonyLockTimestamp(session);

@@ -55,9 +55,9 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** All that is done with the token. */
+  /** The only actions that are performed with the root token. */
   'plan': rootTokenPlanSchema,
-  /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
+  /** Accepts a share that is not in the roster, after a typed confirmation that is recorded. */
   'unlisted-share': v.optional(v.boolean(), false),
 });
 
@@ -66,8 +66,8 @@ type RootTokenScript = v.InferOutput<typeof rootTokenScript>;
 const APPLIED = 'plan-applied';
 
 /**
- * Generates a root token by quorum, does one reviewed plan with it, and revokes it, however the ceremony ends. There
- * are as many root tokens afterwards as before.
+ * Generates a root token from a quorum of shares, applies one reviewed plan with it, and revokes it, even if the
+ * ceremony fails. The number of root tokens is the same afterwards.
  */
 export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   name: 'root-token',
@@ -119,7 +119,7 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   ],
 };
 
-/** A step that runs `instead` in a ceremony without a login. */
+/** Wraps a step that needs a token, so that `instead` runs in an unauthenticated ceremony. */
 function needingLogin(step: CeremonyStep, instead: CeremonyStep['run']): CeremonyStep {
   return {
     ...step,
@@ -138,7 +138,7 @@ async function closeWithoutLogin(run: CeremonyContext): Promise<void> {
   if (advice !== undefined) await recordAndShowNote(run, advice);
 }
 
-/** The root tokens that there are before, by accessor, so that a stray one is known later. */
+/** Records the accessors of the existing root tokens, so that a stray token can be detected later. */
 function countStep(): CeremonyStep {
   return {
     id: 'count',
@@ -160,14 +160,14 @@ function countStep(): CeremonyStep {
         if (!isQuorateError(error, 'denied') || !isFailedCheckOverridden(run, ROOT_TOKENS_CHECK_CODE)) throw error;
         await run.record({
           event: 'note',
-          text: 'root tokens are not counted: the token is not permitted to list them (overridden with --accept)',
+          text: 'root tokens are not counted: the ceremony token is not permitted to list them, and that check was overridden with --accept',
         });
       }
     },
   };
 }
 
-/** People see what will change before anybody gives a share; also in a session that goes on with it. */
+/** Shows the planned changes before any share is submitted, also after a resume. */
 function planStep(script: RootTokenScript): CeremonyStep {
   return {
     id: 'plan',
@@ -184,7 +184,7 @@ function planStep(script: RootTokenScript): CeremonyStep {
   };
 }
 
-/** One step, so that nothing can come between the making of the token and its end. */
+/** Generates, uses and revokes the token in a single step, so that no pause can leave it valid. */
 function useStep(script: RootTokenScript): CeremonyStep {
   return {
     id: 'use',
@@ -206,7 +206,7 @@ async function usePlan(
   if (isUnauthenticatedCeremony(run)) {
     if (!isSettled(run)) await generateRootAndApplyPlan(run, actions, options);
   } else if (isRootTokenPlanApplied(run, actions)) {
-    // Where only the end of the token is left, nobody needs to give a share for another.
+    // Only the revocation remains, which needs no shares and no new root token.
     await revokeOrphanedRootTokens(run);
   } else {
     await applyWithToken(run, actions, options);
@@ -231,8 +231,8 @@ async function applyWithToken(
 }
 
 /**
- * Whether a ceremony that stopped left nothing behind on the peer that leads: then it need not keep others from theirs,
- * who are told what may still come alive.
+ * Reports whether a stopped ceremony left no root token and no attempt on the active node, so that it can release its
+ * lock. If so, also reports attempts on other peers that may become active again.
  */
 async function leftNothing(run: CeremonyContext): Promise<boolean> {
   if (mayHaveUnrevokedRootToken(run) || isUnauthenticatedCeremony(run)) return false;
@@ -241,7 +241,7 @@ async function leftNothing(run: CeremonyContext): Promise<boolean> {
   return !started;
 }
 
-/** As many root tokens as before, and nothing under way. */
+/** Verifies that the number of root tokens is unchanged and that no root generation is in progress. */
 function compareStep(): CeremonyStep {
   return {
     id: 'compare',
@@ -251,7 +251,7 @@ function compareStep(): CeremonyStep {
     async run(run) {
       await revokeOrphanedRootTokens(run);
       await withActivePeerSession(run, async (session) => {
-        // One of this ceremony may be on a peer that led, stopped leading, and leads again.
+        // This ceremony's attempt may remain on a peer that lost leadership and regained it.
         const left = await readRootGenerationStatus(session);
         if (left.started) await cancelLeftoverRootGeneration(run, session, left);
         const before = getPreexistingRootTokenAccessors(run);
@@ -275,7 +275,7 @@ async function countFindings(session: PeerSession): Promise<readonly PreflightFi
       failedCheck(
         ROOT_TOKENS_CHECK_CODE,
         'the token is not permitted to list and look up token accessors, so a stray root token would not be detected',
-        'Grant the auth/token rules of the ceremony policy in ceremonies/init.yaml.',
+        "Add the auth/token rules from the ceremony policy in ceremonies/init.yaml to this token's policy.",
       ),
     ];
   }

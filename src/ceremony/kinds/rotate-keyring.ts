@@ -24,13 +24,13 @@ type RotateKeyringScript = v.InferOutput<typeof rotateKeyringScript>;
 
 const BEFORE = 'keyring-before';
 const AFTER = 'keyring-after';
-/** How long a rotation whose reply was lost may take to show. */
+/** Time allowed for the new term to appear after a rotation's response was lost. */
 const NEW_TERM_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 250;
 
 /**
- * A new term of the keyring: what is written from now on is encrypted with a new key. Old data stays readable under
- * its old term, and no share changes.
+ * Adds a keyring term, so that new writes are encrypted with a new key. Existing data stays readable under its old
+ * term, and no share changes.
  */
 export const rotateKeyringCeremony: CeremonyKind<RotateKeyringScript> = {
   name: 'rotate-keyring',
@@ -73,7 +73,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
   const { session } = leadership;
   for (const { message } of await keyringFindings(session)) run.people.say(message);
   const now = await readTerm(session);
-  // An earlier session may have asked already; its term is what counts from.
+  // An earlier session may already have sent the request, so compare with the term that it recorded.
   const before = termBefore(run) ?? now.term;
   if (termBefore(run) === undefined) {
     await run.record({
@@ -99,7 +99,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
       await recordAfter(run, before, term);
       return;
     }
-    // Broken off, and nothing came of it: the request never arrived. One that timed out may still be on its way.
+    // Retry once if the connection failed and the term is unchanged. A request that timed out may still be in flight.
     if (again || sent !== 'broken off') break;
   }
   throw new QuorateError('outcome-unknown', `the keyring is still at term ${before}`, {
@@ -107,7 +107,10 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
   });
 }
 
-/** @throws QuorateError `denied`, `server-error` for a refusal. */
+/**
+ * Sends the rotation request.
+ * @throws QuorateError `denied`, `server-error` if the server refuses it.
+ */
 async function send(session: PeerSession, path: string): Promise<'done' | 'broken off' | 'timed out'> {
   try {
     const reply = await session.request('POST', path, {});
@@ -142,7 +145,7 @@ async function recordAfter(run: CeremonyContext, before: number, term: number): 
   });
 }
 
-/** The term and the automatic rotation, for people. */
+/** Describes the current term and the automatic rotation settings. */
 async function keyringFindings(session: PeerSession): Promise<readonly PreflightFinding[]> {
   const { term, installed, encryptions } = await readTerm(session);
   const operation = await session.peer.endpoint('rotate-keyring');
@@ -167,7 +170,7 @@ interface Term {
   readonly encryptions: number;
 }
 
-/** `sys/key-status` of the leader: a standby may not have taken the newest term in yet. */
+/** Reads `sys/key-status`. Call it on the leader: a standby may not have the newest term yet. */
 async function readTerm(session: PeerSession): Promise<Term> {
   const reply = await session.request(...apiCall('readKeyStatus'));
   if (reply.status === 403) {

@@ -11,7 +11,7 @@ const rotateRecoveryKeyScript = v.strictObject({
 
 type RotateRecoveryKeyScript = v.InferOutput<typeof rotateRecoveryKeyScript>;
 
-/** New recovery shares of a cluster that a seal of its own opens (an HSM, a key service, a static key). */
+/** Issues new recovery shares for an auto-unseal cluster (HSM, key service or static key). */
 export const rotateRecoveryKeyCeremony: CeremonyKind<RotateRecoveryKeyScript> = {
   name: 'rotate-recovery-key',
   schema: rotateRecoveryKeyScript,

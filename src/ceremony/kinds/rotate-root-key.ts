@@ -20,20 +20,20 @@ import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 const rotateRootKeyScript = v.strictObject({
   ceremony: v.literal('rotate-root-key'),
   ...ROTATION_SCRIPT_FIELDS,
-  /** `auto`: the cluster unseals itself. Then nothing is issued, and the recovery shares authorise the rotation. */
+  /** `auto`: the cluster uses auto-unseal. No shares are issued, and the recovery shares authorise the rotation. */
   seal: v.optional(v.picklist(['shamir', 'auto']), 'shamir'),
   shares: v.optional(ROTATION_SCRIPT_FIELDS.shares),
   threshold: v.optional(ROTATION_SCRIPT_FIELDS.threshold),
   custodians: v.optional(ROTATION_SCRIPT_FIELDS.custodians),
-  /** The peer that is restarted, and under a Shamir seal unsealed with the new shares; a standby when left out. */
+  /** The peer to restart and, with a Shamir seal, to unseal with the new shares. Default: a standby. */
   cold: v.optional(v.pipe(v.string(), v.minLength(1))),
 });
 
 type RotateRootKeyScript = v.InferOutput<typeof rotateRootKeyScript>;
 
 /**
- * A new root key. Where people unseal the cluster they get new shares of it, and whatever happens, the old shares or
- * the new ones open it. Under an auto-unseal seal no shares change.
+ * Rotates the root key. With a Shamir seal, the custodians receive new shares, and either the old or the new shares
+ * unseal the cluster at every point. With auto-unseal, no shares change.
  */
 export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   name: 'rotate-root-key',
@@ -68,7 +68,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   },
 };
 
-/** The script of a rotation that issues shares, where it is one and complete. */
+/** Returns the script as a `RotationScript` if it issues shares and is complete, otherwise undefined. */
 function issuingScript({
   seal,
   shares,

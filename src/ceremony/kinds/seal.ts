@@ -19,7 +19,7 @@ import { countStandbysThatCannotBeSealed, logInToAllPeers, sealAllPeers } from '
 const sealScript = v.strictObject({
   'ceremony': v.literal('seal'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** Seals although nobody has shown that they can unseal again, after a typed confirmation that the record keeps. */
+  /** Seals without verifying that the cluster can be unsealed again, after a typed confirmation that is recorded. */
   'without-quorum': v.optional(v.boolean(), false),
 });
 
@@ -27,7 +27,7 @@ type SealScript = v.InferOutput<typeof sealScript>;
 
 const QUORUM = 'unseal-quorum';
 
-/** Seals every peer, after enough custodians have shown that they can unseal again. */
+/** Seals every peer, after verifying that the cluster can be unsealed again. */
 export const sealCeremony: CeremonyKind<SealScript> = {
   name: 'seal',
   schema: sealScript,
@@ -35,7 +35,7 @@ export const sealCeremony: CeremonyKind<SealScript> = {
   faults: (script) => validateParticipants(script),
 
   async preflight(_script, run) {
-    // Sealing is for emergencies too: peers that are down or apart do not stop it, what others are doing does.
+    // Sealing must work in an emergency: unreachable or inconsistent peers do not block it, but other operations do.
     const surveys = await fetchClusterStatus(run);
     const mute = surveys.filter(({ state }) => state === 'unreachable');
     return [
@@ -67,13 +67,13 @@ function byHandNotice(count: number): readonly PreflightFinding[] {
   return [preflightNotice('by-hand', text)];
 }
 
-/** What a peer that does not answer holds cannot be seen, and is no reason to leave the others open. */
+/** Returns a context without the unreachable peers, which cannot be checked and must not prevent sealing the others. */
 function answering(run: PreflightContext, surveys: readonly PeerStatus[]): PreflightContext {
   const peers = surveys.filter(({ state }) => state !== 'unreachable').map(({ peer }) => peer);
   return { ...run, cluster: { ...run.cluster, peers } };
 }
 
-/** Where all is sealed already, or nobody leads, there is no lock to be had. */
+/** Skips the lock step if all peers are sealed or there is no active node, because the lock is then unavailable. */
 function unlessSealed(step: CeremonyStep): CeremonyStep {
   return {
     ...step,
@@ -106,14 +106,17 @@ function quorumStep(script: SealScript): CeremonyStep {
   };
 }
 
-/** The servers decide which proof is needed: a roster may be from before a seal migration. */
+/** Verifies that the cluster can be unsealed again. Uses the servers' seal type: the roster may predate a migration. */
 async function proveUnsealable(run: CeremonyContext): Promise<void> {
   const surveys = await fetchClusterStatus(run);
   if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return showShares(run);
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
-  // Vault leaves standbys that are too few to elect an active node, which the test needs.
+  // Sealing Vault leaves too few standbys to elect an active node, which the test needs.
   if (!surveys.some(isPeerUnsealed) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
-    return run.record({ event: 'note', text: 'the cluster is already out of service; the seal was not tested' });
+    return run.record({
+      event: 'note',
+      text: 'auto-unseal was not tested, because the cluster is already out of service',
+    });
   }
   const peer = await assertAutoUnsealWorks(run, surveys);
   const finding = `the auto-unseal mechanism of ${peer} has encrypted a test value; decryption was not tested`;
@@ -144,7 +147,7 @@ async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   });
 }
 
-/** Each share is compared with the roster's fingerprint on this machine: that is proof enough, and costs no attempt. */
+/** Checks a threshold of shares against the roster's fingerprints. No share is sent to a server. */
 async function showShares(run: CeremonyContext): Promise<void> {
   const { roster } = run;
   if (roster === undefined) {
@@ -189,7 +192,7 @@ function sealStep(): CeremonyStep {
     async run(run) {
       const sessions = await logInToAllPeers(run);
       try {
-        // Nobody can free it afterwards. From here on it is a matter of milliseconds.
+        // Release the lock first, which is impossible once the cluster is sealed. Sealing follows within milliseconds.
         await withActivePeerSession(run, (session) => releaseAndRecordLock(run, session)).catch((error: unknown) =>
           recordUnreleasedLock(run, error),
         );
@@ -201,17 +204,17 @@ function sealStep(): CeremonyStep {
   };
 }
 
-/** A lock that stays can be taken over one day; a cluster that stays open in an emergency cannot be mended. */
+/** Records a failed lock release and continues: the lock can be taken over later, but an emergency seal cannot wait. */
 async function recordUnreleasedLock(run: CeremonyContext, error: unknown): Promise<void> {
   rethrowUnexpected(error);
-  // Where nobody leads there was none to take.
+  // Without an active node, no lock was taken.
   if (error.code === 'not-ready') return;
   run.people.say(`The ceremony lock may still be held by this ceremony: ${error.message}`);
   await run.record({
     event: 'exception',
     expected: 'the ceremony lock is released before the cluster is sealed',
     happened: `the lock could not be released (${error.code})`,
-    decision: 'sealed anyway; the next ceremony takes over the lock',
+    decision: 'sealed the cluster without releasing the ceremony lock; the next ceremony takes the lock over',
     by: 'quorate',
   });
 }

@@ -31,19 +31,19 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 const unsealScript = v.strictObject({
   'ceremony': v.literal('unseal'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** Only these peers, by name; all of the cluster's when left out. */
+  /** Names of the peers to unseal. Default: all peers. */
   'peers': v.optional(v.pipe(v.array(v.string()), v.minLength(1))),
-  /** After the cluster these namespaces, parents first; those that quorate.yaml names when left out. */
+  /** Namespaces to unseal after the cluster, parents first. Default: those in quorate.yaml. */
   'namespaces': v.optional(v.array(ceremonyNamespaceSchema)),
-  /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
+  /** Accepts a share that is not in the roster, after a typed confirmation that is recorded. */
   'unlisted-share': v.optional(v.boolean(), false),
 });
 
 type UnsealScript = v.InferOutput<typeof unsealScript>;
 
 /**
- * Unseals every sealed peer. Peers that are down or wrong do not stop the others: the ceremony says what is left,
- * and is incomplete (exit 3) until nothing is.
+ * Unseals every sealed peer. An unreachable or mismatched peer does not block the others: the ceremony reports the
+ * remaining peers and stays incomplete (exit 3) until all are unsealed.
  */
 export const unsealCeremony: CeremonyKind<UnsealScript> = {
   name: 'unseal',
@@ -76,7 +76,10 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
             code: 'reachable',
             severity: 'error',
             message: why,
-            fix: chooseUnreachablePeerHint(mute, 'Start the servers, or correct their addresses, CA or pins.'),
+            fix: chooseUnreachablePeerHint(
+              mute,
+              'Start the servers, or correct their addresses, CA or certificate pins.',
+            ),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
       ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(noted),
@@ -89,8 +92,8 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
 };
 
 /**
- * A cluster is unsealed in the middle of an upgrade, or with clocks that are off, as well: refusing would only keep
- * it shut. The record says what was found.
+ * Downgrades an error finding to a recorded remark. A cluster must also be unsealable in the middle of an upgrade or
+ * with clock skew.
  */
 function noted(finding: PreflightFinding): PreflightFinding {
   return !isErrorFinding(finding) ? finding : passedCheck(finding.code, `${finding.message}; unsealing continues`);
@@ -114,7 +117,7 @@ function collectStep(script: UnsealScript): CeremonyStep {
       for (const { message } of (await joinUninitialisedPodsToRaft(run, peers)).failures)
         run.people.say(`  ${message}`);
       const left = await openPeers(run, peers, script);
-      // Where no peer is open nobody can ask for a namespace.
+      // Namespaces can be reached only through an unsealed peer.
       const inner = left.length < peers.length ? innerNamespaces(script, run) : [];
       const shut = await unsealNamespaces(run, inner, (inside) => openPeers(inside, inside.cluster.peers, script));
       if (left.length > 0) {
@@ -126,13 +129,16 @@ function collectStep(script: UnsealScript): CeremonyStep {
   };
 }
 
-/** The namespaces that are unsealed after the cluster. Those that ask for some peers only mean nothing else. */
+/** Returns the namespaces to unseal after the cluster. A script that names peers has none by default. */
 function innerNamespaces(script: UnsealScript, run: CeremonyContext): readonly string[] {
   if (script.namespace !== undefined || run.enter === undefined) return [];
   return script.namespaces ?? (script.peers === undefined ? (run.cluster.namespaces ?? []) : []);
 }
 
-/** @returns the peers that are not open, and why. */
+/**
+ * Unseals `peers`.
+ * @returns the peers that are not unsealed, each with the reason.
+ */
 async function openPeers(
   run: CeremonyContext,
   peers: readonly Peer[],
@@ -160,7 +166,7 @@ async function openPeers(
       wants,
     },
   ).catch((error: unknown) => {
-    // For a script that has no shares to give, the cause is the seal and not the missing terminal.
+    // In a non-interactive run, report the seal failure rather than the missing terminal.
     throw auto.length > 0 && isQuorateError(error, 'terminal-needed') ? autoUnsealFailedError(auto) : error;
   });
   const autoLeft = auto.filter(({ peer }) => left.some((one) => one.peer === peer.name && one.otherShares !== true));
@@ -171,7 +177,7 @@ async function openPeers(
 }
 
 /**
- * A sealed peer does not tell its cluster's id, a sealed namespace does.
+ * Compares cluster IDs with the roster. A sealed namespace reports its ID; a sealed server does not.
  * @throws QuorateError `cluster-mismatch`.
  */
 function assertClusterIdMatchesRoster(sealed: readonly SealedPeer[], roster: CeremonyContext['roster']): void {
@@ -191,9 +197,9 @@ function assertClusterIdMatchesRoster(sealed: readonly SealedPeer[], roster: Cer
 const isEmpty = ({ state }: PeerStatus): boolean => state === 'uninitialised';
 
 /**
- * A server that lost its disk looks like one of a new cluster. Whoever initialises it then has two clusters, so that is
- * advised only where nothing speaks for an older one: no roster, and no other peer with data.
- * @throws QuorateError `not-initialised` when no peer that answers has data.
+ * Throws if no reachable peer has data. A server that lost its disk looks like a new one, and initialising it would
+ * create a second cluster, so the hint advises init only if there is no roster and no other peer has data.
+ * @throws QuorateError `not-initialised`.
  */
 async function assertInitialised(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<void> {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
@@ -211,16 +217,16 @@ async function assertInitialised(run: CeremonyContext, surveys: readonly PeerSta
   }
   const names = answering.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError('not-initialised', `no data on ${names}, although this cluster was initialised before`, {
-    hint: `${joinFirst(answering)}The commands are in docs/recovery.md.`,
+    hint: `${joinFirst(answering)}The commands for joining a peer are in docs/recovery.md.`,
   });
 }
 
-/** What a server without data needs before shares are of use to it. */
+/** Returns the hint for joining uninitialised peers, which they must do before they can be unsealed. */
 function joinFirst(empty: readonly PeerStatus[]): string {
   return empty.length === 0 ? '' : `${formatUninitialisedPeerHint(empty.map(({ peer }) => peer.name))} `;
 }
 
-/** @throws QuorateError `not-ready` (a seal migration), `cluster-mismatch` (two flavours). */
+/** @throws QuorateError `not-ready` during a seal migration, `cluster-mismatch` for a mix of Vault and OpenBao. */
 function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly SealedPeer[]): void {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
   const migrating = sealed.filter(({ seal }) => seal.migration);
@@ -243,11 +249,11 @@ function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly Seale
 }
 
 /**
- * Shares go only to peers that want what the roster says, or, without a roster, that all want the same:
- * a sealed peer does not tell its cluster id, so n and threshold are what can be compared beforehand. Where shares may be
- * unlisted the roster may be older than a rotation, and peers that all want the same are right.
- * @returns what says why a peer does not fit, or undefined when it does.
- * @throws QuorateError `cluster-mismatch` when there is no roster and the peers do not agree.
+ * Creates a check of a peer's share count and threshold, the only values available for comparison: a sealed peer does
+ * not report its cluster ID. They must match the roster or, without one, the other peers. With `unlistedShare` the
+ * roster may predate a rotation, so agreement among the peers is enough.
+ * @returns a function that describes a mismatch, or returns undefined.
+ * @throws QuorateError `cluster-mismatch` if there is no roster and the peers disagree.
  */
 export function createShareCountCheck(
   sealed: readonly SealedPeer[],
@@ -287,8 +293,8 @@ function selectPeers(script: UnsealScript, peers: readonly Peer[]): readonly Pee
 }
 
 /**
- * What a sealed peer says it wants is what it read when it started or last led (OpenBao 2.7.2): after a rotation of n or
- * threshold it is wrong until a restart, also on a peer that has the new shares long since.
+ * A sealed peer reports the share count and threshold that it read when it started or was last leader (OpenBao 2.7.2).
+ * After a rotation changes them, they are stale until a restart, even if the peer already has the new keys.
  */
 function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
   const odd = left.filter(({ otherShares }) => otherShares === true).map(({ peer }) => peer);
@@ -296,8 +302,8 @@ function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
   const servers = odd.length === 1 ? 'its server' : 'their servers';
   return (
     `If the shares were rotated since ${odd.join(', ')} started, restart ${servers} first. ` +
-    'If the roster is older than the shares, resume the ceremony that issued them, or use --unlisted-share. ' +
-    'That option also accepts the earlier shares that a restored snapshot needs. '
+    'If the shares were rotated and the roster was not updated, resume that rotation, or use --unlisted-share. ' +
+    '--unlisted-share also accepts the earlier shares that a restored snapshot needs. '
   );
 }
 

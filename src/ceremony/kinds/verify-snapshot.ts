@@ -29,7 +29,7 @@ const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
   ...SNAPSHOT_SCRIPT_FIELDS,
-  /** Default: the server that wrote the snapshot. */
+  /** Default: the product that wrote the snapshot. */
   'server': v.optional(v.picklist(['openbao', 'vault'])),
   /** For auto-unseal: a file with the seal's stanzas, and the names of the variables that the seal reads. */
   'seal-config': v.optional(scriptFilePathSchema),
@@ -44,10 +44,10 @@ type VerifySnapshotScript = v.InferOutput<typeof verifySnapshotScript>;
 
 const READABLE = 'snapshot-readable';
 const SEALED_NAMESPACES = 'sealed-namespaces';
-/** Any other setting could point the temporary server at production's storage, listeners or audit log. */
+/** The allowed settings. Any other could point the temporary server at production's storage, listeners or audit log. */
 const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
 
-/** Proves that a snapshot opens with its shares and that its data decrypts. It never contacts the cluster. */
+/** Verifies that a snapshot can be unsealed and that its data decrypts. Never contacts the cluster. */
 export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
   name: 'verify-snapshot',
   schema: verifySnapshotScript,
@@ -96,7 +96,10 @@ function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly 
   ];
 }
 
-/** @throws QuorateError `usage`, `document-invalid`. No finding, because none of these may be accepted. */
+/**
+ * Validates the seal configuration. Throws rather than returning findings, because `--accept` must not override these.
+ * @throws QuorateError `usage`, `document-invalid`.
+ */
 async function assertSealConfig(
   { scriptFolder }: Pick<PreflightContext, 'scriptFolder'>,
   { 'seal-config': file }: VerifySnapshotScript,
@@ -170,6 +173,6 @@ async function recordResult(
   }
   throw new QuorateError('snapshot-invalid', finding, {
     faults: failures.map((message) => ({ message })),
-    hint: 'The checksums match, so the snapshot file is intact: the cluster already had these entries when the snapshot was taken. Verify an older snapshot too.',
+    hint: 'The checksums match, so the snapshot file is intact: the cluster already had these unreadable entries when the snapshot was taken. Verify an older snapshot too.',
   });
 }

@@ -7,9 +7,9 @@ import { hasExpectedFields } from './diff-against-server.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
 
 /**
- * Does what was reviewed, in its order, each read back where the server lets it be read. Actions that an earlier
- * session has finished are left out.
- * @throws QuorateError `server-error`, `denied`; `server-response` when what is there is not what the plan says.
+ * Applies the plan's actions in order, and reads each result back where the server allows it. Skips actions that an
+ * earlier session finished.
+ * @throws QuorateError `server-error`, `denied`; `server-response` if the server's data does not match the plan.
  */
 export async function applyRootTokenPlan(
   run: CeremonyContext,
@@ -23,12 +23,12 @@ export async function applyRootTokenPlan(
   }
 }
 
-/** Whether nothing of the plan is left to do. */
+/** Reports whether every action of the plan is done. */
 export function isRootTokenPlanApplied(run: Pick<CeremonyContext, 'events'>, plan: RootTokenPlan): boolean {
   return plan.every((_, index) => isPlanActionDone(run, index));
 }
 
-/** Whether an earlier session has finished the action at `index`. */
+/** Reports whether the record shows the action at `index` as done. */
 export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, index: number): boolean {
   return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
 }
@@ -59,7 +59,7 @@ async function readAndCheck(
       : undefined;
   const names = fields === undefined ? 'nothing' : Object.keys(fields).sort().join(', ').slice(0, 200);
   const ok = one.expect === undefined || (fields !== undefined && hasExpectedFields(one.expect, fields));
-  // The names only: values may be secrets.
+  // Record field names only: values may be secret.
   await run.record({ event: 'check', code: 'plan-read', ok, finding: `${title}: found ${names}`.slice(0, 390) });
   if (ok) return;
   throw new QuorateError('server-response', `${title}: the server's data does not match what the plan expects`, {
@@ -79,7 +79,7 @@ async function remove(run: CeremonyContext, session: PeerSession, path: string):
   }
   const look = (): Promise<unknown> =>
     session.read(path, { signal: run.signal }).catch((error: unknown) => {
-      // Some paths that are gone, and some that never can be read, answer so (a mount that was disabled: 400).
+      // Some deleted or write-only paths return an error instead of 404 (a disabled mount: 400).
       if (isQuorateError(error, 'server-error') && lost === undefined) return null;
       throw error;
     });

@@ -18,8 +18,8 @@ export const apiWriteSchema = v.strictObject({
       (path) => !path.split('/').some((part) => part === '.' || part === '..'),
       'a path without . or .. segments',
     ),
-    // As the record will name it: found out after the write, it would be too late.
-    v.check((path) => !mayContainSecret(`POST ${path}`), 'this path looks like a share or a token'),
+    // Check the text that will be recorded now: after the write it would be too late.
+    v.check((path) => !mayContainSecret(`POST ${path}`), 'this path appears to contain a share or a token'),
   ),
   data: v.optional(v.record(v.string(), v.unknown()), {}),
 });
@@ -27,11 +27,11 @@ export const apiWriteSchema = v.strictObject({
 export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
 
 /**
- * Applies reviewed writes one after another and reads each back. A write whose effect is there already is left out,
- * so that a resumed ceremony does not fail on "path is already in use". What this ceremony has written and somebody
- * has changed since, to mend what stopped it, stays as it is once that was confirmed; the record says so.
- * @throws QuorateError `server-error`, `denied`; `server-response` when what is read back is not what was written;
- *   `outcome-unknown` when it is still what was there before.
+ * Applies reviewed writes in order and reads each back. Skips a write that is already in effect, so that a resumed
+ * ceremony does not fail with "path is already in use". If a value that this ceremony wrote has since been corrected
+ * manually, keeps it after a recorded confirmation.
+ * @throws QuorateError `server-error`, `denied`; `server-response` if the value read back differs from the one written;
+ * `outcome-unknown` if the old value is still there.
  */
 export async function applyCeremonyScriptApiWrites(
   run: CeremonyContext,
@@ -57,12 +57,12 @@ export async function applyCeremonyScriptApiWrites(
       status: 200,
     });
     const look = (): Promise<string> => findDifferingFields(session, path, data);
-    // What could not be read before may be a thing that was not there.
+    // An unreadable path may not have existed before, so it is no evidence of a stale read.
     const isOld = (now: string): boolean => now === before && now !== 'unreadable';
     const after = await waitUntilChangeVisible(path, look, isOld, { signal: run.signal });
     if (after !== 'none' && after !== 'unreadable') {
       throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
-        hint: 'Correct the value on the server, resume the ceremony, and confirm that your correction is kept.',
+        hint: 'Correct the value on the server and resume the ceremony, which asks whether to keep your correction.',
       });
     }
   }
@@ -82,16 +82,16 @@ async function confirmKeepManualFix(run: CeremonyContext, path: string, fields: 
     event: 'exception',
     expected: 'the server matches what the ceremony script wrote',
     happened,
-    decision: "the administrator typed a confirmation to keep the server's values",
+    decision: "the administrator typed a confirmation to keep the server's values instead of the ceremony script's",
     by: 'administrator',
   });
   return true;
 }
 
 /**
- * The names of fields that differ between `data` and what the server has at `path`; `none`; or `unreadable` for a path
- * that cannot be read. Fields that the server does not give back (a password) count as different only when nothing
- * else can be compared.
+ * Returns the names of the fields that differ between `data` and the server's data at `path`, or `none`, or
+ * `unreadable`. Ignores fields that the server does not return, such as a password; if it returns none of the fields,
+ * the result is `unreadable`.
  */
 async function findDifferingFields(
   session: PeerSession,
@@ -112,13 +112,13 @@ async function findDifferingFields(
   return different.length === 0 ? 'none' : different.join(', ');
 }
 
-/** Mounts answer with `config` nested; fields of a write may be in either place. */
+/** Merges a mount's nested `config` into the top level, because a written field may be returned in either. */
 export function flattenMountConfig(found: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const config = found['config'];
   return isRecord(config) ? { ...config, ...found } : found;
 }
 
-/** An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all. */
+/** Reads `path`. An audit device has no read endpoint (Vault 1.14.0), so it is looked up in the list of devices. */
 export async function readBackApiPath(session: PeerSession, path: string): Promise<unknown> {
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   if (device === undefined) return session.read(path);

@@ -4,10 +4,10 @@ import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } f
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import { isUnmountedPathResponse } from '../../vault/responses/errors.ts';
 
-/** Where an auth method or a secrets engine is enabled, read or tuned, and what is mounted there. */
+/** A parsed path that enables, reads or tunes an auth method or a secrets engine. */
 interface MountPath {
   readonly kind: 'auth' | 'secret';
-  /** As other paths begin: `auth/approle`, `database`. */
+  /** The mount's prefix in API paths: `auth/approle`, `database`. */
   readonly at: string;
   readonly tunes: boolean;
 }
@@ -15,12 +15,12 @@ interface MountPath {
 const METHOD = { read: 'get', write: 'post', delete: 'delete' } as const;
 
 /**
- * What an action of a plan needs and the server lacks, so that it is known before anybody gives a share: the auth method
- * or engine below which it works, the path itself, and that this path can be written or deleted.
+ * Describes a missing prerequisite of a plan action, before any share is submitted: its auth method or secrets engine,
+ * the path itself, or the path's support for the operation.
  *
- * Servers tell the help of a path to every token, whatever its policies (OpenBao 2.7.2, HashiCorp Vault 1.14.0): the login
- * of a ceremony need not be able to read what the plan is about.
- * @returns undefined when nothing is missing, or nobody can tell.
+ * Servers return a path's help to any token, regardless of policy (OpenBao 2.7.2, HashiCorp Vault 1.14.0), so the
+ * ceremony token needs no access to the plan's paths.
+ * @returns undefined if nothing is missing, or if that cannot be determined.
  */
 export async function findMissingPlanPrerequisite(
   session: PeerSession,
@@ -45,7 +45,7 @@ export async function findMissingPlanPrerequisite(
   }
   const help = await fetchPathHelp(session, one.path);
   if (isUnmountedPathResponse(help)) {
-    // What is not there is deleted already.
+    // A path that does not exist needs no deletion.
     if (one.action === 'delete') return undefined;
     const [first = '', second = ''] = one.path.split('/');
     return first === 'auth'
@@ -75,12 +75,12 @@ async function lacksMount(
   return isThere || one.action === 'delete' ? undefined : `no ${what} is enabled at ${at}/`;
 }
 
-/** Whether the server has no plugin of that name, as far as this login may ask. */
+/** Returns a message if the server has no plugin of this type, as far as the token can read the catalogue. */
 async function lacksType(session: PeerSession, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
-  // `kv-v2` is written for `kv` with an option.
+  // `kv-v2` is an alias for `kv` with a version option.
   const name = typeof type === 'string' ? type.replace(/^kv-v[12]$/, 'kv') : '';
   if (!/^[\w-]+$/.test(name) || name === 'plugin') return undefined;
-  // Namespaces have no catalogue of their own.
+  // The plugin catalogue exists only in the root namespace.
   const { status } = await session.inNamespace('').request(...apiCall('readPlugin', { type: kind, name }));
   return status === 404 ? `${await describeServer(session)} has no plugin ${name}` : undefined;
 }
@@ -97,7 +97,7 @@ function refusesMethod(one: RootTokenPlanAction, { status, body }: VaultResponse
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
   if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
-  // A versioned engine has a route for all that is written as to the one without versions.
+  // KV version 2 has a catch-all route for paths written in the style of version 1.
   if (routes.length === 1 && routes[0]?.[0] === '/^.*$') {
     const [mount = '', ...rest] = one.path.split('/');
     return `${mount}/ is a KV version 2 engine: use the path ${mount}/data/${rest.join('/')}`;
@@ -118,7 +118,7 @@ function parseMountPath(path: string): MountPath | undefined {
   };
 }
 
-/** The action before it that enables or disables what it works below. */
+/** Finds the last earlier action that enables or disables the mount containing `path`. */
 function mountAbove(
   before: RootTokenPlan,
   path: string,
@@ -135,7 +135,7 @@ function fetchPathHelp(session: PeerSession, path: string): Promise<VaultRespons
   return session.request('GET', path, undefined, { query: { help: '1' } });
 }
 
-/** Its help has all the same the paths that only the Enterprise edition serves (1.14.0 to 2.0.1). */
+/** Reports whether this is Vault's community edition, whose help also lists Enterprise-only paths (1.14.0 to 2.0.1). */
 async function isFreeVault({ peer }: PeerSession): Promise<boolean> {
   const { flavour, version } = await peer.sealStatus();
   if (flavour !== 'vault') return false;

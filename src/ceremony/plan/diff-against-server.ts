@@ -16,9 +16,9 @@ type PathState =
   | { readonly kind: 'absent' | 'unreadable' };
 
 /**
- * The plan against the live server, as findings that people read before anybody gives a share; also `check --live`
- * shows them. It changes nothing. What the ceremony login may not read is said to be `not readable before`.
- * @param isDone of actions that are over: the server need not be as they wanted it.
+ * Compares the plan with the live server, without changing anything. The findings are shown before any share is
+ * submitted, and by `check --live`. A path that the ceremony token cannot read is reported as such.
+ * @param isDone identifies finished actions, which are not compared.
  */
 export async function diffPlanAgainstServer(
   session: PeerSession,
@@ -54,11 +54,12 @@ export async function diffPlanAgainstServer(
   return findings;
 }
 
-/** Why an action must fail, by what is there now. */
+/** Returns the reason why an action must fail, given the path's current state, or undefined. */
 function contradiction(one: RootTokenPlanAction, there: PathState): string | undefined {
   if (one.action === 'read' && one.expect !== undefined) {
     if (there.kind === 'absent') return 'expected, but does not exist';
-    if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields)) return 'exists, but not as expected';
+    if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields))
+      return 'exists, but differs from the expected values';
   }
   const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
   if (!enables || there.kind !== 'there') return undefined;
@@ -70,7 +71,7 @@ function contradiction(one: RootTokenPlanAction, there: PathState): string | und
     : `already enabled with a different ${different.join(', ')}: the path is in use`;
 }
 
-/** Whether what was expected is there; more may be. */
+/** Reports whether `fields` contains all the expected values. Extra fields are ignored. */
 export function hasExpectedFields(
   expected: Readonly<Record<string, unknown>>,
   fields: Readonly<Record<string, unknown>>,
@@ -99,7 +100,11 @@ function describe(one: RootTokenPlanAction, there: PathState): readonly string[]
   if (one.action === 'read') {
     if (there.kind !== 'there') return [state];
     if (one.expect === undefined) return [`exists (${Object.keys(there.fields).sort().join(', ')})`];
-    return [hasExpectedFields(one.expect, there.fields) ? 'exists, as expected' : 'exists, but not as expected'];
+    return [
+      hasExpectedFields(one.expect, there.fields)
+        ? 'exists, as expected'
+        : 'exists, but differs from the expected values',
+    ];
   }
   if (there.kind !== 'there') {
     const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
@@ -135,7 +140,7 @@ function asAdded(key: string, value: unknown): readonly string[] {
   return rest.length === 0 ? [`+ ${key}: ${first}`] : [`+ ${key}:`, ...[first, ...rest].map((line) => `+   ${line}`)];
 }
 
-/** What secret engines hold is nobody's to see here; the server's own settings are no secrets. */
+/** Reports whether current values at `path` may be shown: server settings may, data in secrets engines may not. */
 function showsValues(path: string): boolean {
   return /^(sys|auth|identity)\//.test(path);
 }
@@ -149,7 +154,9 @@ function capped(lines: readonly string[]): readonly string[] {
   return [...lines.slice(0, MAX_DIFF_LINES), `... and ${lines.length - MAX_DIFF_LINES} more lines`];
 }
 
-/** One line that a record takes and that drives no terminal. */
+/**
+ * Sanitises a line for the record and the terminal: removes control characters, hides secrets and limits its length.
+ */
 function printable(line: string): string {
   const clean = line.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]+/gu, ' ');
   if (mayContainSecret(clean))

@@ -8,20 +8,20 @@ const action = v.variant('action', [
   v.strictObject({
     action: v.literal('read'),
     path,
-    /** What must be there; other fields do not matter. Without it the record names the fields that were found. */
+    /** Required field values; other fields are ignored. If omitted, the names of the fields found are only recorded. */
     expect: v.optional(v.record(v.string(), v.unknown())),
   }),
   v.strictObject({ action: v.literal('write'), path, data }),
   v.strictObject({ action: v.literal('delete'), path }),
 ]);
 
-/** What is done with a root token, in this order, and nothing else. */
+/** The complete, ordered list of actions to perform with a root token. */
 export const rootTokenPlanSchema = v.pipe(v.array(action), v.minLength(1, 'the plan needs at least one action'));
 
 export type RootTokenPlanAction = v.InferOutput<typeof action>;
 export type RootTokenPlan = v.InferOutput<typeof rootTokenPlanSchema>;
 
-/** Faults that a schema cannot express. */
+/** Returns the problems in a plan that the schema cannot detect. */
 export function validateRootTokenPlan(actions: RootTokenPlan): string[] {
   const written = actions.flatMap((one) => (one.action === 'write' ? [one.path] : []));
   return [...new Set(written)]
@@ -29,7 +29,7 @@ export function validateRootTokenPlan(actions: RootTokenPlan): string[] {
     .map((one) => `plan: ${one} is written twice; the later write would overwrite the earlier one`);
 }
 
-/** `2 write sys/policies/acl/app`, as it stands in the record and on screens. */
+/** Formats an action for the record and the terminal: `2 write sys/policies/acl/app`. */
 export function formatPlanActionTitle(one: RootTokenPlanAction, index: number): string {
   return `${index + 1} ${one.action} ${one.path}`;
 }

@@ -1,18 +1,18 @@
 import { X509Certificate } from 'node:crypto';
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-/** Half of a SHA-256, as `openssl x509 -fingerprint` prints it. Whole, it would look like a share. */
+/** Half of a SHA-256 fingerprint as `openssl x509 -fingerprint` prints it. A whole one would look like a share. */
 const HALF_FINGERPRINT_CHARS = 16 * 3;
 
 /**
- * The text with each certificate as people can compare it: whose it is, how long it is valid, and its fingerprint. In PEM
- * nobody could tell one from another, and its lines look like secrets.
+ * Replaces each PEM certificate in `text` with its subject, expiry date and fingerprint. Reviewers cannot compare PEM,
+ * and its lines look like secrets.
  */
 export function summarisePemCertificates(text: string): string {
   return text.replaceAll(PEM, (pem) => {
     try {
       const { subject, validToDate, fingerprint256 } = new X509Certificate(pem);
-      // A subject is optional in a certificate, whatever its type says.
+      // A certificate may have no subject, despite the declared type.
       const whose = ((subject as string | undefined) ?? '').split('\n').join(', ') || 'no subject';
       return [
         `certificate of ${whose}, valid until ${validToDate.toISOString().slice(0, 10)}, SHA-256 fingerprint:`,

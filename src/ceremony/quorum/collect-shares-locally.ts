@@ -4,9 +4,9 @@ import { countShares } from '../roster/schema.ts';
 import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
- * Asks people in the room for shares that no server gets: each is checked against the roster.
- * @param take is given each share, and wipes it.
- * @returns who gave one, by their x; fewer than needed when nobody else does.
+ * Prompts local custodians for shares and checks each against the roster. Sends none to a server.
+ * @param take receives each share, and must wipe it.
+ * @returns the custodians' names by x-coordinate; fewer than `needed` if no more shares are entered.
  */
 export async function collectSharesLocally(
   run: CeremonyContext,
@@ -27,7 +27,7 @@ export async function collectSharesLocally(
         single: hasOnlyOneKeyShare(set, needed),
         taken: new Set(holders.keys()),
       },
-      // Never unlisted: it would prove nothing.
+      // Never accept an unlisted share: it would prove nothing.
       { unlistedShare: false, roster: set.roster },
     );
     if (given === null) break;

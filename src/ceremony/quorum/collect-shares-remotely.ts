@@ -14,8 +14,8 @@ import type { QuorumOperation } from './quorum-operation-types.ts';
 import type { ShareSet } from './share-set.ts';
 
 /**
- * As `collectShares`, for custodians who give their shares to the servers themselves. The server's state decides; a
- * receipt brings what the server told one custodian alone.
+ * Like `collectShares`, for custodians who submit their shares directly to the servers. The server's state is
+ * authoritative; a receipt carries the response that only one custodian received.
  */
 export async function collectSharesRemotely(
   run: CeremonyContext,
@@ -35,7 +35,7 @@ export async function collectSharesRemotely(
       if (now.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
       const over = now.state !== 'collecting';
       const given = held.filter(mayShareCountTowardThreshold).length;
-      // Whether an unclear share was one of those that count nobody can tell: somebody else may have been the last.
+      // A share with an unknown outcome may not have counted, so another custodian may hold the result.
       const wanting = over && awaits !== undefined && held.every((one) => one[awaits] === undefined);
       const more = wanting ? Math.min(given + 1, set.roster?.shares.length ?? 0) : 0;
       const counted = over ? Math.max(required, more) : now.progress;
@@ -45,28 +45,30 @@ export async function collectSharesRemotely(
         needed: required,
         over,
         fell: !over && now.nonce !== nonce,
-        // Each of these receipts was signed before this look.
+        // All these receipts were signed before this status was read.
         lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
         peers: [
           {
             name: peer,
-            status: wanting ? `${status}, but no custodian's signed receipt contains the result yet` : status,
+            status: wanting
+              ? `${status}, but no custodian's signed receipt contains the server's final response yet`
+              : status,
           },
         ],
       };
     };
     const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });
-    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived from a remote custodian');
+    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further signed receipt arrived from a remote custodian');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
       if (last?.decides === true && !yes)
-        return { kind: 'open', why: "no custodian's signed receipt confirms the last share" };
+        return { kind: 'open', why: "no custodian's signed receipt shows that the server accepted the final share" };
       const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
       return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };
     }
     if (kind === 'lost') {
-      // A new share that may have arrived is never given again, for it could count twice. With another nonce all can be
-      // given, and one that is still on its way is refused.
+      // A new share that may have arrived is never resubmitted, because it could count twice. With a new nonce, all can
+      // be resubmitted, and any still in flight are rejected.
       const finding = `${peer} counted fewer new shares than the custodians reported submitting: a share never arrived`;
       await run.record({ event: 'note', text: `${finding}; the verification was restarted` });
       run.people.say(`  ${finding}. Submit all shares again.`);

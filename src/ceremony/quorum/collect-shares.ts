@@ -23,10 +23,9 @@ import type { QuorumOperation, ShareSubmissionProgress } from './quorum-operatio
 import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
- * Collects shares until the operation has enough. Each is checked against the set's roster first and given once; what
- * became of a lost reply is read from the server's progress, and only when that proves that the share was not counted
- * it is sent once more.
- * @throws QuorateError `leader-changed`, `ceremony-interrupted` when nobody gives another share.
+ * Collects shares until the operation has enough. Checks each against the set's roster before submitting it. After a
+ * lost response, resubmits a share only if the server's progress proves that it was not counted.
+ * @throws QuorateError `leader-changed`; `ceremony-interrupted` if no further share is entered.
  */
 export async function collectShares(
   run: CeremonyContext,
@@ -68,7 +67,7 @@ export async function collectShares(
     try {
       const last = progress + 1 >= required ? options.last : undefined;
       await last?.prepare?.();
-      // People may have taken their time.
+      // The state may have changed during the prompt.
       const now = await operation.status(run.signal);
       if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
         if (now.state === 'collecting')
@@ -110,9 +109,9 @@ export async function collectShares(
 }
 
 /**
- * The shares that the server has counted, by their x-coordinates. Where it counts one twice that is given twice, its
- * progress is compared with what was accepted, or after a lost reply with what was offered.
- * @returns undefined where the two cannot be reconciled.
+ * Returns the shares that the server has counted, by x-coordinate. If the server counts duplicates, its progress must
+ * match the number of accepted shares or, after a lost response, of offered shares.
+ * @returns undefined if the progress and the record cannot be reconciled.
  */
 function countedShares(
   { events }: CeremonyContext,
@@ -121,7 +120,7 @@ function countedShares(
 ): ReadonlyMap<string, ShareRosterMatch> | undefined {
   if (progress === 0) return new Map();
   if (knowsShares) {
-    // The nonce outlives a set that was wrong.
+    // The nonce stays the same after a rejected set, so skip the shares before the rejection.
     const wrong = events.findLastIndex((one) => one.event === 'share.refused' && one.reason === 'shares-wrong');
     return listAcceptedShares(events.slice(wrong + 1), nonce, peer);
   }

@@ -5,12 +5,15 @@ import { collectSharesLocally } from './collect-shares-locally.ts';
 import { throwTooFewShares } from './share-collection-options.ts';
 import type { ShareSet } from './share-set.ts';
 
-/** Shares that are entered once and sent to several servers in turn. They live in memory only. */
+/** Shares that are entered once and sent to several servers in turn. They are kept only in memory. */
 export class InMemoryShares {
-  /** For `unsealPeers`, which adds the shares that it asks for, and removes a set that a peer refuses. */
+  /** Passed to `unsealPeers`, which adds the shares that it prompts for and removes a set that a peer rejects. */
   readonly list: SubmittedShare[] = [];
 
-  /** Asks for a threshold of shares, unless they are held already. @throws QuorateError `ceremony-interrupted`. */
+  /**
+   * Prompts for a threshold of shares, unless they are already held.
+   * @throws QuorateError `ceremony-interrupted`.
+   */
   async collect(run: CeremonyContext, set: ShareSet, threshold: number): Promise<void> {
     if (this.list.length >= threshold) return;
     this.wipe();
@@ -19,7 +22,7 @@ export class InMemoryShares {
       throwTooFewShares(set, `${threshold - this.list.length} more`, 'none was entered');
   }
 
-  /** Returns a run that answers requests for shares from this list, in place of the custodians. */
+  /** Returns a context that answers share prompts from this list instead of asking the custodians. */
   replay(run: CeremonyContext): CeremonyContext {
     const nextShare: CeremonyContext['people']['nextShare'] = ({ given }) => {
       const next = this.list[given];
@@ -32,7 +35,7 @@ export class InMemoryShares {
     for (const { share } of this.list.splice(0)) share.bytes.wipe();
   }
 
-  /** Returns `steps`, changed so that the shares are wiped when one of them fails, and after the last one. */
+  /** Wraps `steps` so that the shares are wiped when a step fails, and after the last step. */
   during(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
     return steps.map((step, index) => ({
       ...step,

@@ -17,19 +17,19 @@ export type KeyOperationKind = Extract<
 >;
 
 interface Options {
-  /** The operation's own; any that runs where it is left out. */
+  /** The operation's nonce. If omitted, any operation in progress matches. */
   readonly nonce?: string;
-  /** It is the verification of new shares. */
+  /** True for the verification of new shares. */
   readonly verifies?: boolean;
-  /** Nothing is verified: it takes effect with its last share. */
+  /** True if there is no verification, so that the operation takes effect with its last share. */
   readonly vanishes?: boolean;
-  /** Looked at before each status: what another peer says would be of another operation. */
+  /** Checked before each status request: a different leader would report a different operation. */
   readonly leadership?: ActiveNodeSession;
 }
 
 /**
- * An operation on the peer that leads: `rotate/*` and `generate-root-token` of OpenBao, `rekey/*` and `generate-root` of
- * Vault. All of its state is in that one server's memory.
+ * A key operation on the active node: OpenBao's `rotate/*` and `generate-root-token`, or Vault's `rekey/*` and
+ * `generate-root`. Its state exists only in that server's memory.
  */
 export class ServerKeyOperation implements QuorumOperation {
   readonly peer: string;
@@ -45,7 +45,7 @@ export class ServerKeyOperation implements QuorumOperation {
     const { verifies = false, vanishes = verifies } = options;
     this.peer = session.peer.name;
     this.request = giveCall.join(' ');
-    // A new share that is given twice counts twice (OpenBao 2.7.2).
+    // During verification, a share submitted twice counts twice (OpenBao 2.7.2).
     this.knowsShares = !verifies;
     this.vanishes = vanishes;
     this.#session = session;
@@ -95,10 +95,10 @@ export class ServerKeyOperation implements QuorumOperation {
 }
 
 /**
- * Cancels the operation with this nonce and no other, and sees that it is gone; a lost reply is settled by that. The
- * verification of new shares begins again with another nonce: what was given of them is dropped, and they stay.
- * @returns what it was right before; undefined where it was not there any more.
- * @throws QuorateError as `fetchKeyOperationStatus`; `server-error` too where it is still there.
+ * Cancels only the operation with this nonce, and verifies that it is gone, which also resolves a lost response.
+ * Cancelling a verification restarts it with a new nonce: its progress is reset, and the new shares stay pending.
+ * @returns the status just before the cancellation, or undefined if the operation was already gone.
+ * @throws QuorateError as `fetchKeyOperationStatus`; also `server-error` if the operation is still in progress.
  */
 export async function cancelKeyOperation(
   session: PeerSession,
@@ -108,7 +108,7 @@ export async function cancelKeyOperation(
 ): Promise<KeyOperationStatus | undefined> {
   const before = await fetchKeyOperationStatus(session, path, timeout);
   if (before?.nonce !== nonce) return undefined;
-  // Later releases of HashiCorp Vault want the nonce with it; the others do not look.
+  // Later releases of HashiCorp Vault require the nonce; other servers ignore it.
   const options = omitUndefined({ timeout });
   const reply = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
     rethrowUnlessQuorateError(error);
@@ -123,7 +123,7 @@ export async function cancelKeyOperation(
   );
 }
 
-/** How to cancel an operation by hand, for a hint. Vault refuses to cancel a rekey without its nonce. */
+/** Formats the command that cancels an operation manually. Vault refuses to cancel a rekey without its nonce. */
 export function formatCancelCommand(peer: Pick<Peer, 'name' | 'address'>, path: string, nonce: string): string {
   if (getVaultCliName() !== 'vault' || !path.startsWith('sys/rekey')) return `DELETE ${path} on ${peer.name} itself`;
   const target = path.startsWith('sys/rekey-recovery-key') ? ' -target=recovery' : '';

@@ -6,22 +6,22 @@ import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts'
 import type { ShareSubmissionResponse, QuorumOperationResult } from './quorum-operation-types.ts';
 
 /**
- * What servers answer to rotations and to generations of root tokens, told apart by text and status together: the status
- * alone does not say whose fault it is, and the texts carry artefacts of Go, so they are matched in part (observed on
- * OpenBao 2.7.2, Vault 1.14.0).
+ * Parsers for responses to rotations and root token generations. Errors are classified by both status and text, because
+ * the status alone does not identify the cause. The texts contain Go formatting artefacts, so they are matched by
+ * substring (observed on OpenBao 2.7.2, Vault 1.14.0).
  */
 
-/** An operation under way, or idle (`started` false, `nonce` empty). */
+/** The status of a key operation. If none is in progress, `started` is false and `nonce` is empty. */
 export interface KeyOperationStatus {
   readonly started: boolean;
   readonly nonce: string;
-  /** Of the new shares. */
+  /** The number of new shares. */
   readonly shares: number;
   readonly threshold: number;
   readonly progress: number;
-  /** How many shares it takes. */
+  /** The number of shares needed to complete the operation. */
   readonly required: number;
-  /** Not empty once today's shares were complete: the new ones wait to be verified. */
+  /** Set once enough current shares were submitted and the new shares await verification. */
   readonly verificationNonce: string;
 }
 
@@ -53,16 +53,16 @@ export function parseKeyOperationStatus(reply: VaultResponse): KeyOperationStatu
     shares: whole(it['n']),
     threshold: whole(it['t']),
     progress: whole(it['progress']),
-    // A verification takes as many as will be needed from then on.
+    // A verification requires the new threshold.
     required: whole(it['required'] ?? it['t']),
     verificationNonce: text(it['verification_nonce']),
   };
 }
 
 /**
- * Asks for the operation that `path` tells of.
- * @returns undefined where the server says that there is none.
- * @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares).
+ * Fetches the status of the operation at `path`.
+ * @returns undefined if none is in progress.
+ * @throws QuorateError `denied`, `sealed`, `server-error` (also if the seal has no shares of this kind).
  */
 export async function fetchKeyOperationStatus(
   session: PeerSession,
@@ -76,13 +76,16 @@ export async function fetchKeyOperationStatus(
   return status.started ? status : undefined;
 }
 
-/** The reply to the start of an operation. It holds no secret, as quorate always supplies the OTP. */
+/** The response to starting an operation. It contains no secret, because quorate always supplies the OTP. */
 export interface KeyOperationStartResponse extends VaultResponse {
   /** The body, byte for byte, for `recordResponseAuditHmacs`. */
   readonly text: string;
 }
 
-/** @throws QuorateError as `Session.request`. */
+/**
+ * Sends the request that starts an operation.
+ * @throws QuorateError as `PeerSession.request`.
+ */
 export async function requestKeyOperationStart(
   session: PeerSession,
   path: string,
@@ -95,12 +98,15 @@ export async function requestKeyOperationStart(
   return { ...(await session.request('PUT', path, body, { onRaw })), text };
 }
 
-/** Whether a start was refused because another operation is under way; HashiCorp Vault: `rekey already in progress`. */
+/** Reports whether a start failed because another operation is in progress (Vault: `rekey already in progress`). */
 export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
   return reply.status === 400 && hasErrorText(reply, ['already in progress']);
 }
 
-/** @throws QuorateError `denied`: then nothing was counted. A `AutoUnsealError`: then the operation has had no effect. */
+/**
+ * Classifies the response to a submitted share.
+ * @throws QuorateError `denied` if the share was not counted; `AutoUnsealError` if the operation had no effect.
+ */
 export function parseShareResponse(peer: string, reply: VaultResponse): ShareSubmissionResponse {
   const { status } = reply;
   if (status === 200) {
@@ -112,7 +118,7 @@ export function parseShareResponse(peer: string, reply: VaultResponse): ShareSub
   if (status === 403) throw toResponseError(peer, 'the share submission', reply);
   const sealFailure = findAutoUnsealError(peer, reply);
   if (sealFailure !== undefined) throw sealFailure;
-  // Both servers mix 400 and 500 for what callers do wrong.
+  // OpenBao and Vault both use 400 and 500 for client errors.
   if (status === 400 || status === 500) {
     if (hasErrorText(reply, ['already been provided'])) return { kind: 'again' };
     if (hasErrorText(reply, ['verification must be performed'])) return { kind: 'ended' };

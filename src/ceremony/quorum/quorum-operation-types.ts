@@ -2,36 +2,36 @@ import type { ErrorCode } from '../../core/errors.ts';
 import type { Share } from '../shares/share.ts';
 
 /**
- * One operation that takes shares until it has enough: an unseal, a rotation, the verification of its new shares, the
- * generation of a root token. Whoever collects shares or gives one knows no more of it than this.
+ * An operation that accepts shares until it reaches a threshold: an unseal, a rotation, the verification of new shares
+ * or a root token generation. Share collection and submission depend only on this interface.
  */
 export interface QuorumOperation {
-  /** The peer that holds it. */
+  /** The peer that runs the operation. */
   readonly peer: string;
-  /** The call that takes a share, as records have it: `PUT sys/rotate/root/update`. */
+  /** The request that submits a share, as it is recorded: `PUT sys/rotate/root/update`. */
   readonly request: string;
-  /** Whether the server knows a share again. Where it does not, one that is given twice counts twice. */
+  /** Whether the server detects a duplicate share. If not, a share submitted twice counts twice. */
   readonly knowsShares: boolean;
-  /** Whether nothing is left of it once it has all shares, so that it looks as if it had never been started. */
+  /** Whether the operation leaves no trace on completion, as if it had never been started. */
   readonly vanishes: boolean;
   /**
-   * What decides, whatever an answer said.
-   * @throws QuorateError `leader-changed` where the peer does not lead any more, or was elected anew.
+   * Returns the server's state, which takes precedence over any response to a share.
+   * @throws QuorateError `leader-changed` if the peer lost leadership, even if it was re-elected.
    */
   status(signal?: AbortSignal): Promise<ShareSubmissionProgress>;
   /**
-   * Gives one share, once. It is never cut short by a signal, because it could have been counted.
-   * @throws QuorateError `denied`: then nothing was counted.
+   * Submits one share, without retrying. Takes no abort signal, because an aborted request could still be counted.
+   * @throws QuorateError `denied`, in which case the share was not counted.
    */
   give(share: Share, nonce: string): Promise<ShareSubmissionResponse>;
-  /** Drops the shares given so far, and with them the operation where it is nothing but these. */
+  /** Discards the shares submitted so far. This ends the operation if it has no other state. */
   cancel(nonce: string): Promise<void>;
 }
 
 export interface ShareSubmissionProgress {
   /**
-   * `complete`: it had all its shares. `opening`: it seems so, and is not done yet. `gone`: it was cancelled, or lost
-   * with a restart, or has vanished at its end.
+   * `complete`: all shares were received. `opening`: all seem to have been received, but the operation has not
+   * finished. `gone`: it was cancelled, lost in a restart, or left no trace on completion.
    */
   readonly state: 'collecting' | 'opening' | 'complete' | 'gone';
   readonly nonce: string;
@@ -39,43 +39,43 @@ export interface ShareSubmissionProgress {
   readonly required: number;
 }
 
-/** What a server says to a share. */
+/** A server's response to a share. */
 export type ShareSubmissionResponse =
   | {
       readonly kind: 'counted';
       readonly progress: number;
-      /** Where the operation begins with its first share, or somebody has begun it anew. */
+      /** Set if this share started the operation, or another client restarted it. */
       readonly nonce?: string;
     }
-  /** It had that share already. */
+  /** The server already had this share. */
   | { readonly kind: 'again' }
-  /** A plain yes to the last share, with what nobody else is told. */
+  /** The last share was accepted. `made` is the result, which only this response contains. */
   | { readonly kind: 'complete'; readonly made: QuorumOperationResult }
   /**
-   * It has all its shares, and joins the other peers first. Without a plain answer a wrong set looks the same; `why` is
-   * what the server said instead.
+   * The peer has all shares, and must first join the other peers. Without a definite response, a wrong set looks the
+   * same; `why` is then the server's error.
    */
   | { readonly kind: 'opening'; readonly isSure: boolean; readonly why?: string }
-  /** All shares were given before this one. */
+  /** The threshold was reached before this share. */
   | { readonly kind: 'ended' }
-  /** The set is wrong; the server does not know which share is, and counts from zero. */
+  /** The set is invalid. The server cannot identify the wrong share, and resets its progress. */
   | { readonly kind: 'wrong set' }
-  /** There is no such operation, or another one. */
+  /** The operation is no longer in progress, or has a different nonce. */
   | { readonly kind: 'gone' }
-  /** It may have been counted, or taken effect, or not: only the server's state tells. */
+  /** Only the server's state can show whether the share was counted or took effect. */
   | { readonly kind: 'unclear'; readonly code: ErrorCode; readonly why: string };
 
-/** What came of an operation, in the reply to its last share. */
+/** The result of an operation, from the response to its last share. */
 export interface QuorumOperationResult {
   readonly issued?: IssuedShares | undefined;
-  /** A root token, worth nothing without its one-time pad. */
+  /** An encoded root token, unusable without its OTP. */
   readonly encoded?: string | undefined;
 }
 
 /** New shares: OpenPGP messages in base64, one for each key in the order of the request. */
 interface IssuedShares {
   readonly shares: readonly string[];
-  /** Lower-case hexadecimal, in the same order; empty where no keys were given. */
+  /** PGP key fingerprints in lower-case hex, in the same order. Empty if the request had no keys. */
   readonly fingerprints: readonly string[];
   readonly verificationNonce: string;
 }

@@ -4,36 +4,38 @@ import type { CustodianTask } from '../remote/custodian-task.ts';
 import type { QuorumOperationResult, QuorumOperation } from './quorum-operation-types.ts';
 import type { ShareSet } from './share-set.ts';
 
-/** How shares are collected, from people in the room or elsewhere. */
+/** Options for collecting shares from local or remote custodians. */
 export interface ShareCollectionOptions {
-  /** What remote custodians are asked for. */
+  /** Builds the task for remote custodians. */
   readonly task: (nonce: string) => CustodianTask;
   readonly unlistedShare?: SharePromptOptions['unlistedShare'];
-  /** A wrong set is a result and not a mistake to be put right. */
+  /** Returns a rejected set as the result, instead of prompting for the shares again. */
   readonly refusalIsAnswer?: boolean;
-  /** What only the last giver is told, and the server keeps no copy of. */
+  /** The part of the result that only the last custodian receives, and of which the server keeps no copy. */
   readonly awaits?: keyof QuorumOperationResult;
-  /** Where something comes of the last share at once. */
+  /** Hooks for an operation whose last share has an immediate effect. */
   readonly last?: LastShareHooks;
 }
 
-/** What is done about the share that may be the last. Any may that remote custodians give after their invitation. */
+/**
+ * Hooks around a share that may be the last. With remote custodians, any share after the invitation may be the last.
+ */
 interface LastShareHooks {
-  /** With it in hand, or before the invitation. It may take its time: the operation is looked at again afterwards. */
+  /** Called once the share is entered, or before the invitation. May be slow: the status is read again afterwards. */
   prepare?(): Promise<void>;
-  /** Right before it can leave, so that a lost reply is known after a crash as well. */
+  /** Called just before the share can be sent, so that a lost response is detectable even after a crash. */
   sending(): Promise<void>;
-  /** The operation takes effect with it: nothing but a plain yes is taken for done, and no fault is looked into here. */
+  /** The last share commits the operation: only a definite success counts, and failures are left to the caller. */
   readonly decides?: boolean;
-  /** After a plain refusal, which leaves it undecided where this is missing. */
+  /** Called after a definite rejection. Without this hook, a rejection leaves the outcome undecided. */
   refused?(): Promise<void>;
 }
 
 export type ShareCollectionResult =
-  /** `made` is empty where the reply with it was lost. */
+  /** `made` is empty if the response with the result was lost. */
   | { readonly kind: 'complete'; readonly made: QuorumOperationResult; readonly givers: readonly string[] }
   | { readonly kind: 'wrong set' }
-  /** The share that decides was not answered with a plain yes. */
+  /** The committing share received no definite success response. */
   | { readonly kind: 'open'; readonly why: string };
 
 /** @throws QuorateError `leader-changed`. */
@@ -43,14 +45,14 @@ export function throwKeyOperationNotInProgress({ peer }: QuorumOperation): never
   });
 }
 
-/** @throws QuorateError `ceremony-interrupted`: people have left. */
+/** @throws QuorateError `ceremony-interrupted`: the custodians stopped submitting shares. */
 export function throwTooFewShares({ name }: ShareSet, missing: string, what: string): never {
   throw new QuorateError('ceremony-interrupted', `${missing} of ${name} must be submitted, but ${what}`, {
     hint: 'Resume the ceremony when enough custodians are present.',
   });
 }
 
-/** For whoever gave them; the server does not know which one is wrong. */
+/** Returns the error for a rejected set of shares. The server cannot identify which share is wrong. */
 export function createWrongSharesError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the set of key shares was rejected by ${peers}`, {
     hint: 'A share is mistyped, belongs to another cluster, or predates a key rotation. Submit all shares again.',

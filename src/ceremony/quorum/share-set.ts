@@ -3,17 +3,17 @@ import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremon
 import type { Roster } from '../roster/schema.ts';
 import { countShares } from '../roster/schema.ts';
 
-/** The shares of one generation, as people are asked for them. */
+/** The shares of one generation, for prompting and checking. */
 export interface ShareSet {
-  /** For people: `the shares`, `the old shares`, `the new shares`. */
+  /** The name used in messages: `the shares`, `the old shares`, `the new shares`. */
   readonly name: string;
-  /** This ceremony has issued them. */
+  /** True if this ceremony issued the shares. */
   readonly isNew?: boolean;
-  /** Without one, shares are taken as they come (an accepted exception). */
+  /** Without a roster, shares are accepted unchecked (an accepted exception). */
   readonly roster?: Roster;
 }
 
-/** The shares that open the cluster before a ceremony. */
+/** Returns the set of shares that was valid when the ceremony started. */
 export function getCurrentShareSet(run: Pick<CeremonyContext, 'roster'>, name: string): ShareSet {
   return run.roster === undefined ? { name } : { name, roster: run.roster };
 }
@@ -22,7 +22,7 @@ export function hasOnlyOneKeyShare({ roster }: ShareSet, required: number): bool
   return roster === undefined ? required === 1 : countShares(roster) === 1;
 }
 
-/** A run whose people are asked for the shares of this set. */
+/** Returns a context whose prompts ask for the shares of this set. */
 export function createContextPromptingForShares(
   run: CeremonyContext,
   { name, isNew, roster }: ShareSet,

@@ -4,12 +4,13 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RecordLine } from '../record/events.ts';
 import type { ShareRosterMatch } from '../roster/validate-share.ts';
 
-/** What an operation was started for; a drill is a rotation that is cancelled. */
+/** The purpose of a key operation. A drill is a rotation that is then cancelled. */
 export type KeyOperationPurpose = 'rotation' | 'drill' | 'root-token';
 
 /**
- * Starts an operation, with lines around it by which `wasKeyOperationStartedByCeremony` tells whose one is whose start had no answer.
- * @param start throws QuorateError `ceremony-locked` where another one was under way, and nothing was started.
+ * Starts an operation between record lines that let `wasKeyOperationStartedByCeremony` attribute it if the response is
+ * lost.
+ * @param start throws QuorateError `ceremony-locked` if another operation was in progress and nothing was started.
  */
 export async function recordKeyOperationStart<T>(
   run: Pick<CeremonyContext, 'record'>,
@@ -25,7 +26,7 @@ export async function recordKeyOperationStart<T>(
   }
 }
 
-/** The nonce of an operation that this ceremony has started; answers to shares may name somebody else's. */
+/** Returns the nonce if `event` records this ceremony starting an operation. Share events may hold another's nonce. */
 export function getStartedKeyOperationNonce(event: RecordLine, use: KeyOperationPurpose): string | undefined {
   if (event.event !== 'request') return undefined;
   const { for: what, nonce, started } = event.actual;
@@ -33,7 +34,7 @@ export function getStartedKeyOperationNonce(event: RecordLine, use: KeyOperation
   return isStart && typeof nonce === 'string' && nonce !== '' ? nonce : undefined;
 }
 
-/** Whether an operation with this nonce was started by this ceremony, as far as its record can tell. */
+/** Reports whether the record indicates that this ceremony started the operation with this nonce. */
 export function wasKeyOperationStartedByCeremony(
   events: readonly RecordLine[],
   nonce: string,
@@ -41,7 +42,7 @@ export function wasKeyOperationStartedByCeremony(
 ): boolean {
   return (['rotation', 'drill', 'root-token'] as const).some((use) => {
     if (events.some((event) => getStartedKeyOperationNonce(event, use) === nonce)) return true;
-    // Stopped between the start and its line: nobody has given a share to it yet.
+    // Interrupted between the start and its record line: such an operation has received no shares yet.
     const begun = events.findLastIndex((event) => event.event === 'operation.starting' && event.operation === use);
     const known = events.findLastIndex(
       (event) =>
@@ -52,7 +53,7 @@ export function wasKeyOperationStartedByCeremony(
   });
 }
 
-/** The shares that were accepted under this nonce, by their x-coordinates, from the record. */
+/** Returns the shares that the record shows as accepted under this nonce, by x-coordinate. */
 export function listAcceptedShares(
   events: readonly RecordLine[],
   nonce: string,

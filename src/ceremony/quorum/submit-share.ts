@@ -3,10 +3,10 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
 
 /**
- * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and
- * only when that proves that the share was not counted it is sent once more.
- * @param decides it may take effect with this share: then no fault is looked into here.
- * @returns `unclear` for a share that was not counted, unless it decides.
+ * Submits one share and records the outcome. After a lost response, resubmits it only if the operation's progress
+ * proves that it was not counted.
+ * @param decides true if this share may commit the operation; an unknown outcome is then left to the caller.
+ * @returns `unclear` if the share was not counted or, with `decides`, if its outcome is unknown.
  * @throws QuorateError as the operation does.
  */
 export async function submitShare(
@@ -48,14 +48,14 @@ async function submitAndResolve(
     }
     if (after.state === 'gone' || (nonce !== '' && after.nonce !== nonce)) return { kind: 'gone' };
     if (after.progress > progress) return { kind: 'counted', progress: after.progress, nonce: after.nonce };
-    // The last share of a set that is wrong brings the progress back to 0.
+    // The last share of an invalid set resets the progress to 0.
     if (after.progress < progress) return { kind: 'wrong set' };
-    // Not counted, so far; should it be counted meanwhile, the server says so.
+    // Not counted so far. If it is counted before the retry, the server reports a duplicate.
     if (again || !operation.knowsShares || required === 1) return answer;
   }
 }
 
-/** Records a call whose effect its reply does not tell. */
+/** Records a request whose effect cannot be determined from its response. */
 export async function recordUnknownRequestOutcome(
   run: CeremonyContext,
   { peer, request }: QuorumOperation,
@@ -90,7 +90,7 @@ async function recordAccepted(
   });
 }
 
-/** What a server said that has the share; undefined for any other answer. */
+/** Returns the facts to record for an accepted share, or undefined for any other response. */
 function describeAcceptedShare(
   { progress }: ShareSubmissionProgress,
   answer: ShareSubmissionResponse,

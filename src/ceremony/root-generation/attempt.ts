@@ -15,7 +15,7 @@ import { cancelKeyOperation } from '../quorum/key-operation-client.ts';
 import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/started-key-operations.ts';
 import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
-/** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
+/** The status of `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
 export interface RootGenerationStatus extends KeyOperationStatus {
   readonly otpLength: number;
 }
@@ -27,10 +27,11 @@ export async function readRootGenerationStatus(session: PeerSession): Promise<Ro
 }
 
 /**
- * Starts an attempt with our own one-time pad. When the reply is lost, what it may have started is cancelled: it could be
- * somebody else's, with their pad, and shares given to it would give them a root token. One that has shares is theirs,
- * and left alone.
- * @throws QuorateError `ceremony-locked` when one runs already; `denied`, `server-error`; the fault of a lost reply.
+ * Starts an attempt with a locally generated OTP. If the response is lost, cancels the attempt that is then in
+ * progress: it could be another client's, who would receive the root token. An attempt that already has shares belongs
+ * to another client, and is left alone.
+ * @throws QuorateError `ceremony-locked` if one is already in progress; `denied`, `server-error`; the transport error
+ * if the response is lost.
  */
 export async function startRootGeneration(
   run: CeremonyContext,
@@ -74,7 +75,7 @@ export async function startRootGeneration(
   );
 }
 
-/** As `cancelKeyOperation`. */
+/** Cancels the attempt with this nonce, as `cancelKeyOperation` does. Returns false if it was already gone. */
 export async function cancelRootGeneration(session: PeerSession, nonce: string): Promise<boolean> {
   return (await cancelKeyOperation(session, await attemptPath(session), nonce)) !== undefined;
 }
@@ -96,7 +97,8 @@ function parseAttemptStatus(session: PeerSession, path: string, reply: VaultResp
       hint: `Grant the token's policy create, read, update and delete on ${path}.`,
     });
   }
-  // Never for a login: OpenBao 2.5.3 to 2.5.5 has this path alone, and closes it unless a listener is told otherwise.
+  // Not an authentication error: OpenBao 2.5.3 to 2.5.5 have only this path, and disable it unless a listener enables
+  // it.
   if (reply.status === 405) {
     throw new QuorateError('server-unsupported', `${path} is disabled on the server`, {
       hint: 'Upgrade to OpenBao 2.6 or later, which supports authenticated root token generation. Until then, disable_unauthed_generate_root_endpoints = false enables the path for every client of a listener.',

@@ -31,15 +31,15 @@ import {
 } from './root-token-inventory.ts';
 import { isUnauthenticatedCeremony } from './unauthenticated-endpoints.ts';
 
-/** A cluster whose leadership changes more often than this is not fit for a ceremony. */
+/** A cluster whose leader changes more often than this is too unstable for a ceremony. */
 const MAX_RESTARTS = 5;
 
 /**
- * Custodians give their shares until a root token comes of them. It starts from a clean state, and starts over from
- * one whenever the leadership or the attempt changes or the last reply is lost; whatever stops it leaves no attempt
- * and no root token behind. The caller ends the token with `revokeRootToken`.
- * @throws QuorateError `ceremony-interrupted` when nobody gives another share; `ceremony-locked` when somebody else
- *   generates one or has taken the lock; `leader-changed` when it had to start over too often; `outcome-unknown`.
+ * Collects shares and generates a root token. Starts over from a clean state if the leader or the attempt changes, or
+ * the last response is lost. On failure, cancels the attempt and revokes any token that it generated. The caller
+ * revokes the token with `revokeRootToken`.
+ * @throws QuorateError `ceremony-interrupted` if no further share is entered; `ceremony-locked` if another client is
+ * generating a token or holds the lock; `leader-changed` after too many restarts; `outcome-unknown`.
  */
 export async function generateRootToken(run: CeremonyContext, options: SharePromptOptions): Promise<ActiveRootToken> {
   await revokeOrphanedRootTokens(run);
@@ -98,9 +98,10 @@ async function tryOnce(
 }
 
 /**
- * Nothing is given to an attempt that this session has not started. One that is not of this ceremony may be somebody's
- * at work; or of an earlier ceremony, on a peer that stepped down in it and leads again: nobody sees it before.
- * @throws QuorateError `ceremony-locked` when it is somebody's; `server-error` when it is still there.
+ * Cancels an attempt that this session did not start, and that must therefore receive no shares. Asks first unless it
+ * is this ceremony's: it may be another operator's, or an earlier ceremony's that reappeared when its peer became
+ * leader again.
+ * @throws QuorateError `ceremony-locked` if the cancellation is not confirmed; `server-error` if it fails.
  */
 export async function cancelLeftoverRootGeneration(
   run: CeremonyContext,
@@ -113,7 +114,9 @@ export async function cancelLeftoverRootGeneration(
     if (!(await confirmCancelOperation(run, held))) throw createRootGenerationConflictError(left);
   }
   await cancelRootGeneration(session, left.nonce);
-  const whose = own ? "this ceremony's own attempt" : 'an attempt started outside this ceremony, after confirmation,';
+  const whose = own
+    ? "this ceremony's own attempt"
+    : 'an attempt started outside this ceremony (the administrator confirmed the cancellation)';
   await run.record({ event: 'note', text: `cancelled ${whose} with nonce ${left.nonce}` });
   if (own) await run.record({ event: 'operation.gone', peer: session.peer.name, nonce: left.nonce });
 }
@@ -141,7 +144,7 @@ async function collect(
     : { encoded };
 }
 
-/** The token itself: decoded here, seen by the server as root, and named in the record by its accessor. */
+/** Decodes the token, verifies that it has the root policy, and records its accessor. */
 async function receive(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
@@ -163,17 +166,17 @@ async function receive(
       throw new QuorateError('server-response', 'the generated token does not have the root policy');
     }
     await run.record({ event: 'note', text: `generated a root token with accessor ${accessor}` });
-    // Now, and not when it is revoked: whoever watches the logs meanwhile knows whose it is.
+    // Record the HMACs now rather than at revocation, so that audit log monitoring can already attribute the token.
     await recordAuditHmacs(run, { accessor }, () => session.at(session.peer));
     return { session, accessor };
   } catch (error) {
-    // Its accessor is not known for sure: it goes by itself, or is swept by the list.
+    // The accessor is not known for certain, so the token revokes itself, or is found later by listing accessors.
     await revokeRootToken(run, { session, accessor: undefined }).catch(() => undefined);
     throw error;
   }
 }
 
-/** Cancels the attempt, also after Ctrl-C; then sweeps what the last share may have made. */
+/** Cancels the attempt, even after Ctrl-C. With `sweep`, also revokes any token that the last share generated. */
 async function cleanUpAttempt(
   interrupted: CeremonyContext,
   leadership: ActiveNodeSession,
@@ -183,29 +186,30 @@ async function cleanUpAttempt(
   const run = createUninterruptibleContext(interrupted);
   try {
     const cancelled = await cancelRootGeneration(leadership.session, nonce);
-    // A peer that has stopped leading answers for another, and not for itself.
+    // A peer that is no longer the leader forwards the request, so its own attempt may remain.
     const own = await leadership.check(run).then(() => true, isPassing);
     if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
-    // It would have ended with the token. Where root tokens were counted, their list shows it better.
+    // An attempt that was still in progress generated no token. If root tokens were counted, their list is better
+    // evidence.
     const uncounted =
       mayHaveUnrevokedRootToken(run) &&
       (getPreexistingRootTokenAccessors(run) === undefined || isUnauthenticatedCeremony(run));
     if (cancelled && own && uncounted) await recordNoRootTokenLeft(run);
     if (sweep) await revokeOrphanedRootTokens(run);
   } catch (error) {
-    // The error that led here says more; a resume cancels and sweeps again.
+    // The original error is more useful, and a resume repeats the clean-up.
     if (!isQuorateError(error)) throw error;
     run.people.say(`Cleanup failed: ${error.message}. Resume the ceremony to retry it.`);
   }
 }
 
-/** The leadership is another one, or cannot be asked for. */
+/** Maps a failed leadership check to false, and rethrows unexpected errors. */
 function isPassing(error: unknown): false {
   if (!isQuorateError(error)) throw error;
   return false;
 }
 
-/** Faults on the way, after which a new attempt on whoever leads then is the answer. */
+/** Converts an error that a new attempt on the current leader may fix into a `Restart`. Rethrows other errors. */
 function restartable(error: unknown): Restart {
   if (!isQuorateError(error)) throw error;
   if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'server-response') return { why: error.message };
@@ -215,7 +219,7 @@ function restartable(error: unknown): Restart {
 async function reportRestart(run: CeremonyContext, why: string): Promise<void> {
   await run.record({
     event: 'exception',
-    expected: 'root token generation completes without a leader change',
+    expected: 'the active node does not change during root token generation',
     happened: why,
     decision: 'restarted with a new nonce; all shares are submitted again',
     by: 'quorate',

@@ -6,8 +6,8 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
 /**
- * How root tokens look: 26 characters on OpenBao 2.7.2, with `.` and the namespace's id behind in a namespace, and 28 on
- * Vault 1.14.0. The OTP is as long.
+ * Root token formats: 26 characters on OpenBao 2.7.2, followed in a namespace by `.` and its ID, and 28 on Vault
+ * 1.14.0. The OTP has the same length.
  */
 const SHAPES: Readonly<Record<ServerProduct | 'recovery', RegExp>> = {
   /** The token of a server in recovery mode. */
@@ -17,8 +17,8 @@ const SHAPES: Readonly<Record<ServerProduct | 'recovery', RegExp>> = {
 };
 
 /**
- * A one-time pad for an encoded root token, of as many letters and digits as the server names. It is ours and never
- * leaves this machine but for the start of the attempt, so that only this process can read the token. The caller wipes it.
+ * Generates an alphanumeric OTP of the length that the server requires. It leaves this machine only in the request that
+ * starts the attempt, so no other client can decode the token. The caller wipes it.
  */
 export function generateOtp(length: number): Secret {
   if (!Number.isInteger(length) || length < 20 || length > 256) {
@@ -34,9 +34,9 @@ export function generateOtp(length: number): Secret {
 }
 
 /**
- * The root token out of the server's answer: unpadded base64 of token XOR pad. Decoded here and not by
- * `sys/decode-token`, which answers garbage for a wrong pad (OpenBao 2.7.2). The caller wipes it.
- * @throws QuorateError `server-response` when it is not of the shape that this flavour's root tokens have.
+ * Decodes the root token, which the server sends as unpadded base64 of token XOR OTP. Avoids `sys/decode-token`, which
+ * returns garbage for a wrong OTP (OpenBao 2.7.2). The caller wipes the token.
+ * @throws QuorateError `server-response` if the result does not have this product's root token format.
  */
 export function decodeRootToken(encoded: string, otp: Secret, flavour: keyof typeof SHAPES): Secret {
   const bytes = new Uint8Array(Buffer.from(encoded, 'base64'));

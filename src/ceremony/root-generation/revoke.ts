@@ -20,17 +20,17 @@ const MAX_REVOKE_ATTEMPTS = 3;
 const RETRY_DELAY_MS = 500;
 const EXPECTED = 'the ceremony receives the encoded root token';
 
-/** A root token that is alive, held by this process only. */
+/** A valid root token that only this process holds. */
 export interface ActiveRootToken {
   readonly session: PeerSession;
-  /** Undefined when the server was not heard telling it. */
+  /** Undefined if the token's lookup failed. */
   readonly accessor: string | undefined;
 }
 
 /**
- * Revokes the root token and proves it gone, whatever else went wrong, and also when somebody has pressed Ctrl-C:
- * by itself, else by its accessor with the administrator's login.
- * @throws QuorateError `server-error` while it may live. Resuming the ceremony goes on with this.
+ * Revokes the root token and verifies the revocation, even after an error or Ctrl-C. Tries revoke-self first, then
+ * revocation by accessor with the administrator's token.
+ * @throws QuorateError `server-error` if the token may still be valid. Resuming the ceremony retries.
  */
 export async function revokeRootToken(
   interrupted: CeremonyContext,
@@ -63,14 +63,14 @@ export async function revokeRootToken(
 }
 
 /**
- * After a last share whose answer was lost, or a crash: finds the root token that came of it by its accessor, and
- * revokes it. One that a quorum made while this ceremony had the only attempt is this ceremony's; of several, people
- * are asked, and where root tokens were not counted before.
- * @throws QuorateError `outcome-unknown` when they were not counted, and nobody can tell; `server-error` when one is
- *   left.
+ * Finds and revokes a root token whose response was lost, or that a crash left behind. A single new quorum-generated
+ * token must be this ceremony's, which had the only attempt. Asks the administrator if there are several, or if root
+ * tokens were not counted beforehand.
+ * @throws QuorateError `outcome-unknown` if they were not counted and the outcome is not confirmed; `server-error` if a
+ * token remains.
  */
 export async function revokeOrphanedRootTokens(interrupted: CeremonyContext): Promise<void> {
-  // Without a login, only the next root token can list the others.
+  // In an unauthenticated ceremony, only the next root token can list the others.
   if (!mayHaveUnrevokedRootToken(interrupted) || isUnauthenticatedCeremony(interrupted)) return;
   const run = createUninterruptibleContext(interrupted);
   const before = getPreexistingRootTokenAccessors(run);
@@ -91,7 +91,7 @@ export async function revokeOrphanedRootTokens(interrupted: CeremonyContext): Pr
   });
 }
 
-/** Revokes the root token that a last share generated without this ceremony receiving or keeping it. */
+/** Revokes a root token that this ceremony generated but did not receive or keep. */
 export async function revokeLostRootToken(run: CeremonyContext, session: PeerSession, accessor: string): Promise<void> {
   await run.record({
     event: 'exception',
@@ -104,9 +104,9 @@ export async function revokeLostRootToken(run: CeremonyContext, session: PeerSes
 }
 
 /**
- * Root tokens that were not there before are named, and revoked when people agree.
- * @returns the number of root tokens that are left.
- * @throws QuorateError `server-error` naming those that are left.
+ * Reports each root token that is not in `before`, and revokes it after confirmation.
+ * @returns the number of root tokens that remain.
+ * @throws QuorateError `server-error` listing the new tokens that remain.
  */
 export async function revokeUnexpectedRootTokens(
   run: CeremonyContext,
@@ -143,10 +143,9 @@ export async function revokeUnexpectedRootTokens(
 }
 
 /**
- * Ends what may have come of a last share where nobody knows which root tokens there were before. Those that a quorum
- * made are shown one by one, the newest first; where this login may not look, or none of them is revoked, somebody has
- * to say that they have looked themselves.
- * @throws QuorateError `outcome-unknown` when nobody says so; `server-error` when the token is still there.
+ * Revokes a possibly lost root token when the earlier root tokens were not counted. Offers the quorum-generated tokens
+ * one by one, newest first. If they cannot be listed or none is chosen, the administrator must confirm a manual search.
+ * @throws QuorateError `outcome-unknown` without that confirmation; `server-error` if the revocation fails.
  */
 async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession): Promise<void> {
   const tokens = await generatedTokens(run, session);
@@ -157,7 +156,7 @@ async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession)
     await run.record({
       event: 'exception',
       expected: EXPECTED,
-      happened: `the response was lost; a root token without a known owner was ${which}`,
+      happened: `the response was lost; the administrator identified the lost root token as the one ${which}`,
       decision: 'revoked after the administrator typed a confirmation',
       by: 'administrator',
     });
@@ -170,7 +169,7 @@ async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession)
   await recordNoRootTokenLeft(run);
 }
 
-/** The newest first; undefined where this login may not look. */
+/** Lists quorum-generated root tokens, newest first. Returns undefined if the session is not permitted to list them. */
 async function generatedTokens(
   run: CeremonyContext,
   session: PeerSession,
@@ -187,15 +186,19 @@ async function generatedTokens(
 async function confirmManualSearch(run: CeremonyContext, why: string): Promise<void> {
   const question = `A lost root token may still be valid, and ${why}. With a privileged token, LIST auth/token/accessors, look each up, and revoke the root token that has no known owner.`;
   if (!(await run.people.acceptException(question, 'none is alive'))) {
-    throw new QuorateError('outcome-unknown', `a lost root token may still be valid, and ${why}`, {
-      hint: "Add the auth/token rules of the ceremony policy in ceremonies/init.yaml to the token's policy, or search manually. Then resume at a terminal.",
-    });
+    throw new QuorateError(
+      'outcome-unknown',
+      `a root token that this ceremony generated but did not keep may still be valid, and ${why}`,
+      {
+        hint: "Add the auth/token rules of the ceremony policy in ceremonies/init.yaml to the token's policy, or search manually. Then resume at a terminal.",
+      },
+    );
   }
   await run.record({
     event: 'exception',
     expected: EXPECTED,
-    happened: `the root token may have been lost, and ${why}`,
-    decision: 'continued: a manual search found no lost root token',
+    happened: `a root token may have been generated but not received, and ${why}`,
+    decision: 'continued after the administrator confirmed that a manual search found no such root token',
     by: 'administrator',
   });
 }

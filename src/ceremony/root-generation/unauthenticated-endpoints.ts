@@ -5,13 +5,16 @@ import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
 
-/** The code of the preflight check that makes a root-token ceremony run without a login. */
+/** Code of the preflight check that makes a root-token ceremony run unauthenticated. */
 export const UNAUTHENTICATED_CHECK_CODE = 'without-login';
 
 /** OpenBao serves only this path without a token, and not `sys/generate-root-token` (2.7.2). */
 const ENDPOINT = 'sys/generate-root';
 
-/** Whether the latest preflight chose to run without a login. A preflight with a login checks the lock instead. */
+/**
+ * Reports whether the latest preflight chose to run without a token. An authenticated preflight checks the lock
+ * instead.
+ */
 export function isUnauthenticatedCeremony({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const chosen = findRecordedChecks(events, UNAUTHENTICATED_CHECK_CODE).at(-1);
   const lock = findRecordedChecks(events, 'lock').at(-1);
@@ -19,8 +22,8 @@ export function isUnauthenticatedCeremony({ events }: Pick<CeremonyContext, 'eve
 }
 
 /**
- * Opens a session without a token on a peer that generates root tokens unauthenticated, the active node if possible.
- * OpenBao decides per listener, and a standby forwards the requests although the active node's listener refuses them.
+ * Opens a tokenless session on a peer that allows unauthenticated root generation, preferably the active node. OpenBao
+ * allows it per listener, and a standby forwards such requests even if the active node's listener refuses them.
  * @returns undefined if every peer refuses.
  */
 export async function findUnauthenticatedSession(
@@ -62,7 +65,7 @@ export async function explainEnablingUnauthenticatedAccess(active: Peer): Promis
     : `Set enable_unauthenticated_access = ["generate-root"] at the top level of the configuration of ${active.name}, the active node, and send it SIGHUP.`;
 }
 
-/** Reminds the administrator to remove that setting; undefined for a server that needs none. */
+/** Returns a reminder to remove that setting, or undefined for a server version that needs none. */
 export async function explainDisablingUnauthenticatedAccess(peer: Peer): Promise<string | undefined> {
   const { flavour, version } = await peer.sealStatus();
   if (isVersionOlderThan(version, flavour === 'openbao' ? '2.5' : '2.0')) return undefined;

@@ -5,39 +5,45 @@ import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
 import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts';
 
 /**
- * How far a rotation got, from its record. The servers say what is; the record says which of it is ours, and which
- * calls may have left.
+ * Derives a rotation's progress from its record. The servers report the current state; the record shows which
+ * operations are this ceremony's and which requests may have been sent. The "last call" is the request that commits the
+ * rotation.
  */
 
-/** Which set of shares opens the cluster, and what showed it. */
+/** The set of shares that is valid for the cluster, and the evidence for it. */
 export interface OldOrNewSharesVerdict {
   readonly set: 'new' | 'old';
   readonly by: string;
 }
 
 export interface RotationAttempt {
-  /** From 1; each start counts, so that files of an attempt that came to nothing stay apart. */
+  /** Counts every start, from 1, so that the files of an abandoned attempt stay separate. */
   readonly number: number;
   readonly nonce: string;
-  /** From its start on. */
+  /** The record lines from the attempt's start onwards. */
   readonly events: readonly RecordLine[];
-  /** The share that completes the verification may have been sent: from then on nothing is cancelled. */
+  /** True if the share that completes the verification may have been sent. From then on, nothing is cancelled. */
   readonly lastCallSent: boolean;
   readonly live: OldOrNewSharesVerdict | undefined;
-  /** From the last call until it is settled nothing is cancelled: what a leader still holds is the repair. */
+  /**
+   * True from the last call until its outcome is known. Nothing is cancelled meanwhile: repair needs the leader's
+   * state.
+   */
   readonly isUnsettled: boolean;
-  /** From the last call on until the end, the cluster is this ceremony's: nobody else gets the lock. */
+  /** True from the last call until the ceremony ends. The ceremony lock is not released meanwhile. */
   readonly keepsLock: boolean;
-  /** The last call of an earlier attempt may have been written in part: the snapshot from before it is what brings the data back. */
+  /**
+   * True if an earlier attempt's last call may have been partly written. Recovery needs the snapshot from before it.
+   */
   readonly followsPartlyWritten: boolean;
 }
 
 const LAST_CALL = 'last-call';
 const IN_HAND = 'in hand';
-/** No set of shares opens anything: only the snapshot is left. */
+/** Code of the check that found neither set of shares valid, which leaves only the snapshot. */
 const NO_LIVE_SET = 'no-live-set';
 
-/** The rotation that counts: the newest one, unless it was found to have changed nothing. */
+/** Returns the latest attempt, or undefined if there is none or it was found to have changed nothing. */
 export function getCurrentRotationAttempt(events: readonly RecordLine[]): RotationAttempt | undefined {
   const starts = events.flatMap((event, index) =>
     getStartedKeyOperationNonce(event, 'rotation') === undefined ? [] : [index],
@@ -62,7 +68,7 @@ export function getCurrentRotationAttempt(events: readonly RecordLine[]): Rotati
   };
 }
 
-/** Whether the last call of any of these attempts may have been written in part, and nothing has written all anew since. */
+/** Reports whether a last call in `events` may have been partly written, with no complete rewrite since. */
 function mayBePartlyWritten(events: readonly RecordLine[]): boolean {
   const whole = events.findLastIndex(
     (event) =>
@@ -84,8 +90,8 @@ function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
 }
 
 /**
- * To be called right before the call that may make a rotation take effect: from here on nothing but a 200 counts. In
- * the room the last share is in hand then; remote custodians are only about to be invited.
+ * Must be called just before the request that may commit a rotation; afterwards only a 200 counts as success. With
+ * local custodians the last share has been entered by then; remote custodians are only about to be invited.
  */
 export async function recordRotationAboutToComplete(
   run: Pick<CeremonyContext, 'record' | 'remote'>,
@@ -97,14 +103,14 @@ export async function recordRotationAboutToComplete(
   await run.record({ event: 'last-share.sending', operation: 'rotation' });
 }
 
-/** Whether the last share was in hand when the last call was recorded, and all others had been given. */
+/** Reports whether the last share had been entered, and all others submitted, when the last call was recorded. */
 export function wasLastShareEnteredLocally(attempt: RotationAttempt): boolean {
   return lastCallFacts(attempt)?.[IN_HAND] === true;
 }
 
 /**
- * Whether the last call went to the very leadership that there is now. What it had begun it has ended then: nothing
- * of it can be missing.
+ * Reports whether the leadership term is unchanged since the last call. If so, the leader finished every write that it
+ * began.
  */
 export function hasSameLeaderSinceLastShare(attempt: RotationAttempt, { term }: ActiveNodeSession): boolean {
   return term !== undefined && lastCallFacts(attempt)?.['leader'] === term;
@@ -118,7 +124,10 @@ export async function recordNoValidShares(run: CeremonyContext, finding: string)
   await run.record({ event: 'check', code: NO_LIVE_SET, ok: false, finding: finding.slice(0, 390) });
 }
 
-/** Whether a rotation ended there: then its snapshot is the way back, even while a peer still serves from memory. */
+/**
+ * Reports whether a rotation ended with no valid shares. Only its snapshot can then recover the cluster, even if a peer
+ * is still unsealed.
+ */
 export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): boolean {
   const last = events.findLast(
     (event) => event.event === 'check' && (event.code === NO_LIVE_SET || event.code === VALID_SHARES_CHECK_CODE),

@@ -32,8 +32,8 @@ import { cancelOwnRotation, withRotationOperation } from './start-and-cancel-rot
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 /**
- * A new root key under a seal that opens itself. The server issues no shares then and refuses verification (OpenBao
- * 2.7.2): recovery shares authorise it, the last of them takes effect, and a restart is the proof.
+ * The plan of a root key rotation with auto-unseal. The server issues no shares and refuses verification (OpenBao
+ * 2.7.2): recovery shares authorise the rotation, the last one commits it, and a restart verifies it.
  */
 
 type AutoPlan = Pick<RotationPlan, 'snapshot' | 'cold'>;
@@ -46,7 +46,7 @@ const LIMITS = [
   'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 
-/** The steps, in the order in which they are printed and run. */
+/** Returns the steps of a root key rotation with auto-unseal, in order. */
 export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly CeremonyStep[] {
   return withLockReleaseOnFailure([
     createRotationLockStep(),
@@ -68,7 +68,7 @@ function rotateStep(plan: AutoPlan): CeremonyStep {
         await rotate(run, plan);
       } catch (error) {
         const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
-        // Remote custodians may have given the last share: the next step settles that.
+        // A remote custodian may have submitted the last share; the next step resolves that.
         if (!sent || !isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code)) throw error;
         run.people.say(`  ${error.message}`);
       }
@@ -91,7 +91,7 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
         refused: () => recordRefused(run),
       },
     }).catch(async (error: unknown) => {
-      // The server could not check the shares: they have authorised nothing, and the rotation must not count as begun.
+      // The server could not check the shares, so they authorised nothing and the last share must not count as sent.
       if (error instanceof AutoUnsealError) await recordRefused(run);
       throw error;
     });
@@ -132,11 +132,11 @@ async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
       await cancelStaleKeyOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
-        "  the root key was rotated again, but the custodians' signed receipts do not confirm a quorum: submit the recovery shares again",
+        '  the root key was rotated again, but too few remote custodians have sent a signed receipt for their share: submit the recovery shares again',
       );
       await run.record({ event: 'quorum.unproved' });
     }
-    // Where there is no such call for this login, the recovery shares are given again too.
+    // Also collect the recovery shares again if rotation without shares is unsupported or denied.
     await rotate(run, plan);
     return getCurrentRotationAttempt(run.events)?.live === undefined ? undefined : 'given again';
   };
@@ -150,12 +150,15 @@ async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
   );
 }
 
-/** Whether the leader still waited for shares. A session that was interrupted leaves it so. */
+/**
+ * Cancels this ceremony's pending rotation, as an interrupted session leaves it. Returns true if the leader was still
+ * waiting for shares.
+ */
 async function isWithdrawn(run: CeremonyContext, leadership: ActiveNodeSession): Promise<boolean> {
   return cancelOwnRotation(run, leadership, await RotationOperation.on(leadership.session, 'rotate-root-key'));
 }
 
-/** Whether a quorum has given its shares: those of remote custodians by their receipts alone. */
+/** Reports whether a quorum submitted shares. For remote custodians, their receipts are the only evidence. */
 async function isAuthorised(run: CeremonyContext): Promise<boolean> {
   const attempt = requireRotationAttempt(run);
   if (wasLastShareEnteredLocally(attempt)) return true;

@@ -17,18 +17,18 @@ const MAX_CHECK_ATTEMPTS = 4;
 const RETRY_DELAY_MS = 1000;
 
 interface SweepOptions {
-  /** Nonces that stay. */
+  /** Nonces of the operations to keep. */
   readonly keep?: ReadonlySet<string>;
-  /** Without this, a peer that cannot be asked stops the ceremony. */
+  /** Continues if a peer cannot be checked, instead of stopping the ceremony. */
   readonly tolerate?: boolean;
-  /** Leaves alone what this ceremony has not started, and asks nobody. */
+  /** Cancels only this ceremony's operations, and never prompts. */
   readonly ownOnly?: boolean;
 }
 
 /**
- * Leaves no operation under way on any peer. Those that this ceremony started are cancelled, others only after asking.
- * @returns the peers that could not be asked, with `tolerate`.
- * @throws QuorateError `ceremony-locked` when one stays; `not-ready` when a peer cannot be asked.
+ * Cancels the key operations in progress on all peers: this ceremony's directly, others after confirmation.
+ * @returns the peers that could not be checked, with `tolerate`.
+ * @throws QuorateError `ceremony-locked` if an operation remains; `not-ready` if a peer cannot be checked.
  */
 export async function cancelStaleKeyOperations(
   run: CeremonyContext,
@@ -49,15 +49,15 @@ export async function cancelStaleKeyOperations(
   }
   await run.record({
     event: 'exception',
-    expected: 'every peer reports its key operations in progress',
+    expected: 'every peer can be checked for key operations in progress',
     happened: why.slice(0, 390),
-    decision: 'continued; the peers are checked again later',
+    decision: 'the ceremony continued; the peers are checked again later',
     by: 'quorate',
   });
   return unknown.map(({ peer }) => peer);
 }
 
-/** What a peer answers for a moment during an election, and when it was just unsealed: then it sends a login elsewhere. */
+/** Errors that a peer returns briefly during an election, or just after an unseal, when it redirects logins. */
 const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'server-error',
   'not-ready',
@@ -88,7 +88,7 @@ async function cancelOne(run: CeremonyContext, one: PendingKeyOperation): Promis
   await cancel(run, one, own ? 'own' : 'agreed');
 }
 
-/** Whether somebody says that nobody is at it. */
+/** Asks the administrator to confirm that an operation is abandoned and may be cancelled. */
 export function confirmCancelOperation(
   { people }: Pick<CeremonyContext, 'people'>,
   { peer, what, nonce, progress }: Omit<PendingKeyOperation, 'path'>,
@@ -97,14 +97,14 @@ export function confirmCancelOperation(
   return people.acceptException(question, 'cancel');
 }
 
-/** Why an operation is cancelled, as the record says it. */
+/** The record's wording for each reason to cancel an operation. */
 const WHY = {
   own: { whose: 'started by this ceremony', decision: 'cancelled', by: 'quorate' },
   agreed: { whose: 'started outside this ceremony', decision: 'cancelled after confirmation', by: 'administrator' },
   left: { whose: 'left by a ceremony whose process was killed', decision: 'cancelled', by: 'quorate' },
 } as const;
 
-/** Cancels that operation and no other, and sees that it is gone. */
+/** Cancels only the given operation, verifies that it is gone, and records the cancellation. */
 async function cancel(
   run: CeremonyContext,
   { peer, what, path, nonce }: PendingKeyOperation,
@@ -127,7 +127,7 @@ async function cancel(
   });
 }
 
-/** Cancels what another ceremony left, by its record, without asking. */
+/** Cancels, without prompting, the operations that another ceremony's record shows it started. */
 export async function cancelRecordedKeyOperations(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
   const { underWay } = await findPendingOperations(run);
   for (const one of underWay)
@@ -135,9 +135,10 @@ export async function cancelRecordedKeyOperations(run: CeremonyContext, events: 
 }
 
 /**
- * Offers to cancel what peers hold before a ceremony begins, one by one; those of earlier ceremonies too, which lie in
- * the memory of a peer that lost the leadership in one.
- * @returns whether all of it was cancelled. @throws QuorateError `ceremony-locked` when something new was started.
+ * Offers to cancel each pending key operation before a ceremony begins, including those that earlier ceremonies left in
+ * the memory of a former leader.
+ * @returns whether all were cancelled.
+ * @throws QuorateError `ceremony-locked` if a new one was started meanwhile.
  */
 export async function offerToCancelKeyOperations(run: CeremonyContext): Promise<boolean> {
   const { underWay } = await findPendingOperations(run);

@@ -5,29 +5,29 @@ import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from
 
 const CODE = 'seal-encrypts';
 
-/** What has to be done before a server can store another key, or make a snapshot. */
+/** Hint for a seal that cannot encrypt, which prevents storing a new key or taking a snapshot. */
 export const SEAL_UNAVAILABLE_HINT =
   "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min (the number of HSMs needed to encrypt) in the seal stanza, never below the seal's threshold, and restart the peers one by one.";
 
 type SealTrial =
   | { readonly result: 'encrypts' }
-  /** `why` is in the server's words. */
+  /** `why` is the server's error text. */
   | { readonly result: 'fails' | 'unknown'; readonly why: string };
 
 /**
- * Has the seal of a server on Raft storage encrypt a value now. This says nothing about decryption: several HSMs can
- * open a server that cannot encrypt without all of them, and a replaced key encrypts but opens nothing.
+ * Makes the seal of a Raft server encrypt a value. This does not test decryption: a multi-HSM seal may unseal with
+ * fewer HSMs than it needs to encrypt, and a replaced key encrypts but cannot unseal.
  */
 export async function testAutoUnsealEncryption(session: PeerSession): Promise<SealTrial> {
-  // The first request of a joining peer. Vault caches the encrypted challenge by id, and would answer a known id
-  // without its seal (2.0.1).
+  // This is the first request of a joining peer. Use a random ID: Vault caches the encrypted challenge by ID, and would
+  // answer a known one without using its seal (2.0.1).
   const body = { server_id: `quorate-${randomUUID()}` };
   const { status, errors } = await session.inNamespace('').request(...apiCall('raftBootstrapChallenge'), body);
   if (status === 200) return { result: 'encrypts' };
   return { result: status === 500 ? 'fails' : 'unknown', why: errors.join('; ') || `status ${status}` };
 }
 
-/** That a rotation under a seal of its own will not fail at its end, when people have given their shares. */
+/** Checks that the auto-unseal seal can encrypt, so that a rotation does not fail after the shares are submitted. */
 export async function checkSealCanEncrypt(session: PeerSession): Promise<PreflightFinding> {
   const trial = await testAutoUnsealEncryption(session);
   if (trial.result === 'encrypts') return passedCheck(CODE, 'the seal can encrypt');

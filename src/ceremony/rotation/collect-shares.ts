@@ -9,7 +9,7 @@ import type { KeyOperationPurpose } from '../quorum/started-key-operations.ts';
 import { getCurrentRotationAttempt, recordRotationAboutToComplete } from './attempt-state.ts';
 import type { RotationOperation, KeyRotationKind } from './rotation-api.ts';
 
-/** A rotation that this ceremony has started, for whatever use. */
+/** A rotation that this ceremony started, either as a real rotation or as a drill. */
 export interface StartedRotation {
   readonly use: Exclude<KeyOperationPurpose, 'root-token'>;
   readonly purpose: KeyRotationKind;
@@ -18,7 +18,7 @@ export interface StartedRotation {
   readonly nonce: string;
 }
 
-/** Collects today's shares until they complete the rotation. */
+/** Collects the current shares until the rotation reaches its threshold. */
 export async function collectCurrentShares(
   run: CeremonyContext,
   { use, purpose, leadership, nonce }: StartedRotation,
@@ -30,7 +30,7 @@ export async function collectCurrentShares(
   return collectShares(run, operation, set, { ...options, task: () => ({ give: 'rotation', nonce, purpose, use }) });
 }
 
-/** What no server has said: looking again would not help. */
+/** Errors that do not come from a server, so that checking again cannot help. */
 const NON_SERVER_ERROR_CODES = new Set<string>([
   'cancelled',
   'bug',
@@ -41,11 +41,11 @@ const NON_SERVER_ERROR_CODES = new Set<string>([
 ]);
 
 /**
- * Collects new shares for the verification that the leader holds, until they make the rotation take effect.
- * @param prepare called before the share that may do so, unless one was given before.
- * @returns `complete` for a plain yes to the last share, and for nothing else.
- * @throws QuorateError `leader-changed` (only while the last share was not sent), `ceremony-interrupted`, and what
- *   `prepare` throws.
+ * Collects new shares for the leader's pending verification, until they commit the rotation.
+ * @param prepare called before the share that may commit it, unless such a share was already sent.
+ * @returns `complete` only if the server definitely accepted the last share.
+ * @throws QuorateError `leader-changed` (only before the last share is sent), `ceremony-interrupted`, and the errors of
+ * `prepare`.
  */
 export async function collectNewShares(
   run: CeremonyContext,
@@ -66,7 +66,7 @@ export async function collectNewShares(
       },
     });
   } catch (error) {
-    // Remote custodians may have given the last share meanwhile.
+    // A remote custodian may have submitted the last share meanwhile.
     if (run.remote === undefined || !isSent() || !isQuorateError(error) || NON_SERVER_ERROR_CODES.has(error.code))
       throw error;
     return { kind: 'open', why: error.message };

@@ -25,13 +25,13 @@ import { toResponseError } from '../../vault/responses/errors.ts';
  * A crash can end one write further than the data that a peer is unsealed with: Raft replays its log after that.
  */
 
-/** Does some work on the peer that leads. */
+/** Runs `work` on the active node. */
 export type RunOnActiveNode = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
 
 /**
- * Finds out by drills which shares are live, once no leader holds the verification any more: drills cancel nothing
- * then. Afterwards the server's own copy of their key is the same.
- * @throws QuorateError `outcome-unknown` where no set is, and the snapshot is the way back.
+ * Runs drills to determine which shares are valid. Call it only once no leader holds the pending verification, which a
+ * drill would cancel. Also brings the server's stored copy of the unseal key in line with those shares.
+ * @throws QuorateError `outcome-unknown` if neither set is valid, so that the snapshot must be restored.
  */
 export async function findValidShareSet(
   run: CeremonyContext,
@@ -39,11 +39,11 @@ export async function findValidShareSet(
   leading: RunOnActiveNode,
 ): Promise<OldOrNewSharesVerdict> {
   run.people.say(
-    '  The active node no longer has the pending verification of the new shares. Running a drill to find out which shares are valid.',
+    '  The active node no longer has the pending verification of the new shares. Testing both sets (a drill) to find out which shares are valid.',
   );
   await run.record({
     event: 'note',
-    text: 'the pending verification of the new shares is lost; running a drill to find out which shares are valid',
+    text: 'the pending verification of the new shares is lost; testing both sets (a drill) to find out which shares are valid',
   });
   const fresh = getNewShareSet(run, plan);
   const old = getCurrentShareSet(run, 'the old shares');
@@ -76,9 +76,9 @@ export async function findValidShareSet(
 }
 
 /**
- * New shares that open the root key may still not be those of the key that the server keeps for itself, which is written
- * later. Peers could not join then, and the next rotation without shares would bring the old ones back. One such
- * rotation now, with both sets at hand, shows it.
+ * Checks that the server's stored unseal key, which is written after the root key, also matches the new shares. If not,
+ * peers cannot join, and the next rotation without shares would make the old shares valid again. Running such a
+ * rotation now, with both sets available, reveals this.
  */
 async function confirm(
   run: CeremonyContext,
@@ -92,7 +92,7 @@ async function confirm(
   const attempt = requireRotationAttempt(run);
   if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceLastShare(attempt, leadership)))) return byDrill;
   run.people.say(
-    '  The leader changed during the final request, so the stored unseal key may be out of date. Rotating the root key again, then repeating the drill.',
+    "  The leader changed during the rotation's final request, so the stored unseal key may be out of date. Rotating the root key again, then testing the shares again.",
   );
   const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome !== 'done') {
@@ -109,7 +109,7 @@ async function confirm(
   throw createNoValidSharesError(run, 'serves');
 }
 
-/** Whether the leader asks for as many shares as the new ones are: that is written last. */
+/** Reports whether the leader has the new share count and threshold, which are written last. */
 async function fitsNew(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return true;
   const { shares, threshold } = await peer.sealStatus({ signal: run.signal });
@@ -138,7 +138,7 @@ function mayNotRotate(): QuorateError {
   );
 }
 
-/** The error where no set of shares opens anything; a peer may still serve from what it has in memory. */
+/** Returns the error for a cluster that neither set of shares unseals. Pass `serves` if a peer is still unsealed. */
 export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'): QuorateError {
   const first =
     serves === 'serves'
@@ -150,8 +150,8 @@ export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'
 }
 
 /**
- * The recovery key and its n and threshold are written one after the other (OpenBao 2.7.2). Between the two, new shares
- * of a higher threshold are refused, because the server combines too few of them.
+ * Returns the error for a partly written recovery key. The key and its share count and threshold are separate writes
+ * (OpenBao 2.7.2). Between them, new shares with a higher threshold are rejected, because the server combines too few.
  */
 function lostRecoveryKey(run: CeremonyContext): QuorateError {
   const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
@@ -160,7 +160,7 @@ function lostRecoveryKey(run: CeremonyContext): QuorateError {
   });
 }
 
-/** For a hint: the command that brings back what was before the last call. */
+/** Formats the hint with the command that restores the state from before the rotation's final request. */
 export function formatRestoreHint(run: CeremonyContext, what: string): string {
   const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
   const file = snapshot?.event === 'snapshot' ? snapshot.file : "taken before the rotation's final request";
@@ -168,10 +168,11 @@ export function formatRestoreHint(run: CeremonyContext, what: string): string {
 }
 
 /**
- * Writes a root key and all that hangs on it anew from what the leader has in memory, in one call that takes no shares
- * (`POST sys/rotate/root`, OpenBao 2.7.2). Under a Shamir seal it is wrapped with the key that the leader keeps of the
- * shares: the one of `core/shamir-kek`, which it read when it became active, and not the one that unsealed it.
- * @returns `unknown call` on HashiCorp Vault and on OpenBao before 2.4, which have none; `denied` where this login may not.
+ * Rotates the root key and rewrites its dependent entries from the leader's memory, in one request that needs no shares
+ * (`POST sys/rotate/root`, OpenBao 2.7.2). With a Shamir seal, the root key is wrapped with the unseal key that the
+ * leader read from `core/shamir-kek` when it became active, not with the key that unsealed it.
+ * @returns `unknown call` on HashiCorp Vault and on OpenBao before 2.4, which lack the endpoint; `denied` without
+ * permission.
  * @throws QuorateError `leader-changed`, `sealed`, `server-error`.
  */
 export async function rotateRootKeyWithoutShares(
@@ -181,7 +182,8 @@ export async function rotateRootKeyWithoutShares(
   const { peer, session } = leadership;
   const path = await peer.endpoint('rotate-root-key');
   if (path !== 'sys/rotate/root') return 'unknown call';
-  // Several writes: an election amid them would leave the new root key partly written, and the peers seal themselves.
+  // An election between the request's writes would leave the root key partly written, and the peers would seal
+  // themselves.
   await leadership.untilSteady(run);
   const reply = await session.request(...apiCall('rotateKey', { operation: path }));
   await run.record({

@@ -21,12 +21,12 @@ import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issu
 const SHARES_KNOWN =
   'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
 
-/** Where a custodian's new share lies: each attempt has files of its own. */
+/** Returns the path of a custodian's new share. Each attempt has a separate folder. */
 function issuedFile(attempt: RotationAttempt, name: string): string {
   return join(`issued-${attempt.number}`, `${slugifyPersonName(name)}.pgp`);
 }
 
-/** Today's holders give their shares; what the server then issues is on disk before anything else is done with it. */
+/** Collects the current shares, and saves the newly issued shares to disk before they are used. */
 export function createCollectSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'collect',
@@ -70,7 +70,7 @@ export async function requestNewShares(run: CeremonyContext, plan: RotationPlan)
   });
 }
 
-/** Where the reply with the shares was lost, the server's own copy is read. */
+/** Reads the new shares from the server's backup, if the response that contained them was lost. */
 export function createSaveSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'fetch',
@@ -102,7 +102,8 @@ export async function fetchNewSharesFromRekeyBackup(run: CeremonyContext, plan: 
       event: 'exception',
       expected: 'the server returns the new shares when the last old share is submitted',
       happened: 'the response was lost',
-      decision: "the shares were read from the server's encrypted backup, which has this rotation's nonce",
+      decision:
+        "the shares were read from the server's encrypted backup, whose nonce shows that it belongs to this rotation",
       by: 'quorate',
     });
   });
@@ -126,7 +127,7 @@ async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares
   await writeIssuedShareFiles(run, issued);
 }
 
-/** All n custodians read their new share, before the rotation can take effect. */
+/** Has every new custodian decrypt their share before the rotation can take effect. */
 export function createConfirmShareDecryptionStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'prove',

@@ -6,10 +6,9 @@ import { findRecordedChecks } from '../record/events.ts';
 const CODE = 'namespace-rotation';
 
 /**
- * Where people unseal the cluster, new shares of a namespace cost it: the server writes the key of the namespace's shares
- * over that of the cluster's own. Whoever becomes the leader from then on cannot read it, and seals itself, for good. New
- * shares of the cluster write it anew, as long as a peer still leads (OpenBao 2.7.2; a cluster that unseals itself has
- * no such key).
+ * Rejects rotating a namespace's shares in a cluster with a Shamir seal. OpenBao 2.7.2 overwrites the cluster's stored
+ * unseal key with the namespace's, so every later leader fails to read it and seals itself permanently. Rotating the
+ * cluster's shares rewrites that key, as long as there is still a leader. An auto-unseal cluster has no such key.
  */
 export async function checkNamespaceRotationSafety(run: PreflightContext): Promise<readonly PreflightFinding[]> {
   const { namespace } = run.cluster;
@@ -18,7 +17,12 @@ export async function checkNamespaceRotationSafety(run: PreflightContext): Promi
   const surveys = await fetchPeerStatuses(servers, { signal: run.signal });
   const types = surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type]));
   if (types.length > 0 && types.every((type) => type !== 'shamir')) {
-    return [passedCheck(CODE, "the cluster uses auto-unseal, so rotating a namespace's shares is safe")];
+    return [
+      passedCheck(
+        CODE,
+        "the cluster uses auto-unseal, so it has no unseal key that rotating a namespace's shares could overwrite",
+      ),
+    ];
   }
   return [
     failedCheck(
@@ -30,7 +34,7 @@ export async function checkNamespaceRotationSafety(run: PreflightContext): Promi
   ];
 }
 
-/** Says what is left to do, and at once, where the finding was accepted. */
+/** Warns that the cluster's root key must be rotated at once, if the safety check was overridden. */
 export async function warnToRotateClusterRootKey(run: CeremonyContext): Promise<void> {
   if (!findRecordedChecks(run.events, CODE).some(({ ok }) => !ok)) return;
   const text =

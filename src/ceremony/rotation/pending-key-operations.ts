@@ -15,10 +15,10 @@ import { pollUntil } from '../../core/retry.ts';
 export const OPERATION_STATUS_TIMEOUT_MS = 5000;
 const LOCAL_RESPONSE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
-/** ms after which a peer is asked once more where a leader is new. */
+/** Delay before querying a peer again after a recent leader change. */
 const RECHECK_DELAY_MS = 500;
 
-/** An operation that a peer holds in its memory. */
+/** A key operation in a peer's memory. */
 export interface PendingKeyOperation {
   readonly peer: Peer;
   readonly what: string;
@@ -29,7 +29,7 @@ export interface PendingKeyOperation {
 
 export interface PendingKeyOperationSearchResult {
   readonly underWay: readonly PendingKeyOperation[];
-  /** Peers that could not be asked, and why: what they hold is unknown. */
+  /** Peers that could not be queried, each with the reason. Their operations are unknown. */
   readonly unknown: readonly { readonly peer: string; readonly code: ErrorCode; readonly why: string }[];
 }
 
@@ -39,12 +39,12 @@ const KINDS = [
   { purpose: 'generate-root', what: 'a root token generation', command: 'readRootAttempt' },
 ] as const;
 
-/** The old paths, which are a second, independent state machine where an OpenBao listener enables them. */
+/** The legacy paths, which have a second, independent state machine if an OpenBao listener enables them. */
 const LEGACY = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' }] as const;
 
 /**
- * Asks every peer what it holds. Each peer's rotations are its own: one that stepped down keeps them in its memory,
- * and they come alive when it leads again (OpenBao 2.7.2). Changes nothing.
+ * Lists the pending key operations of every peer, without changing anything. Rotation state is per peer: a leader that
+ * steps down keeps it in memory, and resumes it when it is leader again (OpenBao 2.7.2).
  */
 export async function findPendingOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
@@ -54,7 +54,7 @@ export async function findPendingOperations(
   const hasNewLeader = await hasRecentLeaderChange(run.cluster.peers);
   await Promise.all(
     run.cluster.peers.map(async (peer) => {
-      // No login is possible there, and none is needed.
+      // A sealed peer accepts no logins, and has no pending operations.
       if (
         peer.namespace === '' &&
         (await tryFetchSealStatus(peer, { signal: run.signal, timeout: OPERATION_STATUS_TIMEOUT_MS }))?.sealed === true
@@ -75,7 +75,10 @@ export async function findPendingOperations(
 
 const FORWARDING_TIMEOUT_MS = 10_000;
 
-/** Just after an unseal or an election, a standby of Vault can redirect a login that it otherwise forwards (2.0.1). */
+/**
+ * Retries `request` while it is redirected. Just after an unseal or an election, a Vault standby can redirect a login
+ * that it would otherwise forward (2.0.1).
+ */
 export async function retryWhileRedirected<T>(request: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const deadline = Date.now() + FORWARDING_TIMEOUT_MS;
   for (;;) {
@@ -88,7 +91,10 @@ export async function retryWhileRedirected<T>(request: () => Promise<T>, signal:
   }
 }
 
-/** Generations of root tokens are passed on to the active peer: every peer tells of the same one, and it counts there. */
+/**
+ * Removes duplicates, preferring the leader's entry: standbys forward root generation requests, so all report the same
+ * one.
+ */
 async function eachOnce(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   underWay: readonly PendingKeyOperation[],
@@ -103,14 +109,14 @@ async function eachOnce(
   return [...new Map(leaderLast.map((one) => [`${one.what} ${one.nonce}`, one])).values()];
 }
 
-/** Whether a peer may have lost the leadership a moment ago. */
+/** Reports whether a peer may have just lost leadership. */
 async function hasRecentLeaderChange(peers: readonly Peer[]): Promise<boolean> {
   if (peers.length === 1) return false;
   const age = Math.min(...(await Promise.all(peers.map(ageOf))));
   return age < MIN_LEADER_TENURE_MS || age === Infinity;
 }
 
-/** For how many ms a peer has been leading; Infinity for others. */
+/** Returns the milliseconds since a peer became leader, or Infinity if it is not the leader. */
 async function ageOf(peer: Peer): Promise<number> {
   try {
     const { isSelf, activeTime } = await peer.leader({ timeout: OPERATION_STATUS_TIMEOUT_MS });
@@ -126,15 +132,15 @@ async function listPeerOperations(
   hasNewLeader: boolean,
 ): Promise<readonly PendingKeyOperation[]> {
   const { flavour, sealed, initialised } = await session.peer.sealStatus({ timeout: OPERATION_STATUS_TIMEOUT_MS });
-  // Nothing outlives the sealing of a peer: it is all in memory. What is under way in a namespace does outlive its
-  // sealing, and answers 503 until it is unsealed (OpenBao 2.7.2).
+  // Sealing a peer discards its operations, which exist only in memory. A namespace's operations survive its sealing,
+  // and return 503 until it is unsealed (OpenBao 2.7.2).
   if (!initialised || (sealed && session.peer.namespace === '')) return [];
   if (flavour !== 'openbao') return ask(session, false);
   const deadline = Date.now() + LOCAL_RESPONSE_TIMEOUT_MS;
-  // One that led a moment ago says that it answers for itself some hundredths of a second before it does (OpenBao 2.7.2).
+  // A former leader reports that it serves requests locally some tens of milliseconds before it does (OpenBao 2.7.2).
   let isSure = !hasNewLeader;
   for (;;) {
-    // Before and after: a peer may step down between two questions.
+    // Check before and after: a peer may step down between two requests.
     const before = await answersForItself(session);
     const list = before ? await ask(session, true) : [];
     if (before && (await answersForItself(session))) {
@@ -175,9 +181,9 @@ async function ask(session: PeerSession, legacy: boolean): Promise<readonly Pend
 }
 
 /**
- * A peer that has just stepped down passes requests on to the leader for some tenths of a second, and what it holds
- * itself cannot be seen, nor cancelled: until it serves reads, `replication_performance_mode` of its health says
- * `unknown` (OpenBao 2.7.2).
+ * Reports whether the peer serves requests locally. For some hundreds of milliseconds after a step-down, it forwards
+ * them to the leader, so its own operations can be neither seen nor cancelled. Until it serves reads, its health
+ * reports `replication_performance_mode` as `unknown` (OpenBao 2.7.2).
  */
 async function answersForItself(session: PeerSession): Promise<boolean> {
   const health = await session
@@ -200,7 +206,8 @@ async function statusOf(
       { timeoutMs: LOCAL_RESPONSE_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS },
     );
   } catch (error) {
-    // A standby of Vault sends on to the active node. It forgets a rekey at step-down; for root tokens see `reportStaleRootGenerations`.
+    // A Vault standby redirects to the active node. It drops a rekey when it steps down; for root tokens, see
+    // `reportStaleRootGenerations`.
     if (isQuorateError(error, 'server-redirect')) return undefined;
     throw error;
   }
@@ -211,7 +218,7 @@ async function statusOf(
 
 export const PENDING_OPERATION_CHECK_CODE = 'under-way';
 
-/** No rotation, rekey or root generation on any peer, as a preflight finds it. Changes nothing. */
+/** Checks that no rotation, rekey or root generation is in progress on any peer. Changes nothing. */
 export async function checkNoPendingOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
 ): Promise<PreflightFinding[]> {
@@ -236,7 +243,10 @@ export async function checkNoPendingOperations(
 
 const TOKEN_REPLICATION_TIMEOUT_MS = 3000;
 
-/** A login on one peer, closed at the end. A token that was made on the leader reaches its standbys a moment later. */
+/**
+ * Runs `work` with a session on one peer. Retries briefly if it is denied, because a new token takes a moment to reach
+ * the standbys.
+ */
 export async function withPeerSessionForRotation<T>(
   run: Pick<CeremonyContext, 'login' | 'signal'>,
   peer: Peer,

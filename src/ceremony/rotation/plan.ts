@@ -23,52 +23,55 @@ import type { ShareSet } from '../quorum/share-set.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 
-/** What a rotation is to do, from its script. */
+/** The parameters of a rotation, from its script. */
 export interface RotationPlan {
   readonly purpose: KeyRotationKind;
   readonly shares: number;
   readonly threshold: number;
   readonly custodians: readonly Custodian[];
   readonly keys: PgpKeysByOwner;
-  /** Where snapshots go (default: beside the record), and what the script says of them. */
+  /** The snapshot folder (default: beside the record), and the script's statements on retention and destruction. */
   readonly snapshot?: { readonly folder?: string | undefined; readonly kept: string; readonly destroyed: string };
-  /** The peer that is restarted; by default a standby. */
+  /** The peer to restart. Default: a standby. */
   readonly cold?: string;
-  /** The namespace whose shares they are. */
+  /** The namespace whose shares are rotated. */
   readonly namespace?: string;
 }
 
-/** @throws QuorateError `bug` before the collect step. */
+/**
+ * Returns the current rotation attempt.
+ * @throws QuorateError `bug` before the collect step.
+ */
 export function requireRotationAttempt(run: Pick<CeremonyContext, 'events'>): RotationAttempt {
   const attempt = getCurrentRotationAttempt(run.events);
   if (attempt === undefined) throw new QuorateError('bug', 'no rotation is in progress');
   return attempt;
 }
 
-/** The key of each custodian, in the order of the script, which is that of the shares. */
+/** Returns the custodians' OpenPGP keys in script order, which is also the order of the shares. */
 export function listCustodianPgpKeys(plan: RotationPlan): readonly (PgpPublicKeyInfo & { readonly name: string })[] {
   return plan.custodians.map(({ name }) => ({ name, ...requirePgpKey(plan.keys, name) }));
 }
 
-/** The proofs of this attempt's shares, the latest of each custodian. */
+/** Returns each custodian's latest proof of decrypting a share of this attempt. */
 export function getNewShareDecryptionConfirmations(
   attempt: RotationAttempt,
 ): ReadonlyMap<string, RecordedShareDecryption> {
   return readRecordedShareDecryptions(attempt.events);
 }
 
-/** The generation that the new shares are of. */
+/** Returns the generation number of the new shares. */
 export function getNextShareGenerationNumber(run: Pick<CeremonyContext, 'roster'>): number {
   return (run.roster?.generation ?? 0) + 1;
 }
 
-/** The roster with the new shares, from the custodians' proofs. */
+/** Builds the roster of the new shares from the custodians' proofs. */
 export function buildRotatedRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'events'>,
   plan: RotationPlan,
 ): Roster {
   const entries = buildRosterEntries(plan.custodians, getNewShareDecryptionConfirmations(requireRotationAttempt(run)));
-  // The preflight has named unlisted shares; whoever accepted that goes on.
+  // Unlisted shares do not block this: the preflight has already reported them.
   if (run.roster !== undefined)
     return createRosterForNewShares(run.roster, entries, { threshold: plan.threshold, leaveUnlisted: true });
   return {
@@ -92,14 +95,14 @@ import * as v from 'valibot';
 
 const size = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
 
-/** What the scripts of both rotations have in common. */
+/** Script fields common to root key and recovery key rotations. */
 export const ROTATION_SCRIPT_FIELDS = {
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
   shares: size,
   threshold: size,
-  /** Who will hold the new shares; today's holders are in the roster. */
+  /** The custodians of the new shares. The current custodians are in the roster. */
   custodians: v.pipe(v.array(custodianSchema), v.minLength(1)),
-  /** Where the snapshot from right before the last call goes, and what becomes of it. */
+  /** The folder for the snapshot taken before the final request, and statements on its retention and destruction. */
   snapshot: v.optional(
     v.strictObject({
       folder: v.optional(scriptFilePathSchema),
@@ -120,7 +123,7 @@ export function validateRotationScript(script: RotationScript): readonly string[
   for (const { name, pgp } of custodians) if (pgp === undefined) faults.push(`${name} has no OpenPGP key`);
   if (script.namespace !== undefined && script.cold !== undefined)
     faults.push(
-      '`cold` (the peer to restart) cannot be combined with `namespace`: the namespace is sealed and unsealed instead',
+      'the `cold` setting (the peer to restart) cannot be combined with `namespace`: new namespace shares are tested by sealing and unsealing the namespace',
     );
   return faults;
 }

@@ -12,10 +12,10 @@ import { downloadSnapshot } from '../snapshot/download.ts';
 
 const MAX_FILE_NAME_ATTEMPTS = 1000;
 
-/** ms. What is written after a snapshot is lost when the old shares are brought back from it. */
+/** Limits data loss: restoring the old shares from a snapshot discards all later writes. */
 const MAX_SNAPSHOT_AGE_MS = 300_000;
 
-/** Before people are asked for their new shares, a snapshot from which the old shares can open everything again. */
+/** Before the new shares are submitted, saves a snapshot that the old shares can unseal. */
 export function createRotationSnapshotStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'snapshot',
@@ -36,8 +36,8 @@ export function createRotationSnapshotStep(plan: RotationPlan): CeremonyStep {
 type SnapshotPlan = Pick<RotationPlan, 'snapshot'>;
 
 /**
- * Right before the last call: another snapshot, unless there is one that this session has taken of this rotation within
- * the last five minutes. None where an earlier last call may have been written in part: the snapshot would be so too.
+ * Takes another snapshot just before the final request, unless this session took one for this attempt in the last five
+ * minutes. Takes none if an earlier final request may have been partly written, because the snapshot would be too.
  */
 export async function ensureRecentSnapshot(run: CeremonyContext, plan: SnapshotPlan): Promise<void> {
   const { events, followsPartlyWritten } = requireRotationAttempt(run);
@@ -54,14 +54,15 @@ export async function ensureRecentSnapshot(run: CeremonyContext, plan: SnapshotP
   await takeCeremonySnapshot(run, plan);
 }
 
-/** Taken here, or by people where the storage is not Raft. */
+/** Matches a snapshot taken by quorate or, for storage other than Raft, by an operator. */
 function isSnapshot(event: RecordLine): boolean {
   return event.event === 'snapshot' || (event.event === 'people' && event.purpose === 'snapshot');
 }
 
 /**
- * @throws QuorateError `file-invalid` (a disk that is full too), `file-missing`, `denied`, what `downloadSnapshot` throws, and
- *   what a lost server does.
+ * Saves and records a snapshot. For storage other than Raft, asks the operator to take one.
+ * @throws QuorateError `file-invalid` (also for a full disk), `file-missing`, `denied`, transport errors, and as
+ * `downloadSnapshot`.
  */
 export async function takeCeremonySnapshot(run: CeremonyContext, plan: SnapshotPlan): Promise<void> {
   return withActiveNodeChangeDetection(run, async (leadership) => {
@@ -89,8 +90,8 @@ export async function takeCeremonySnapshot(run: CeremonyContext, plan: SnapshotP
 }
 
 /**
- * Into a new file beside the record, and not in its folder: the record is kept for ever, a snapshot must be destroyed one
- * day. A disk that is full is the fault of this machine and of no server.
+ * Downloads a snapshot to a new file outside the record folder: the record is kept forever, but a snapshot must
+ * eventually be destroyed. A full disk is reported as a local error, not a server error.
  */
 async function download(
   run: CeremonyContext,
@@ -104,7 +105,7 @@ async function download(
     try {
       return { ...(await downloadSnapshot(session, path, readToEnd)), path };
     } catch (error) {
-      // One of an earlier session, perhaps cut short by a kill: it stays what it is.
+      // Keep a file from an earlier session, even if a kill truncated it, and try the next name.
       if (!isQuorateError(error, 'file-exists') || number > MAX_FILE_NAME_ATTEMPTS) throw error;
     }
   }

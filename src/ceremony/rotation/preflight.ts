@@ -26,24 +26,24 @@ import type { RotationScript } from './plan.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
-/** Which key's shares a cluster has: those of the root key, or under an auto-unseal seal those of the recovery key. */
+/** Returns the rotation that fits the cluster's shares: root key with a Shamir seal, recovery key with auto-unseal. */
 export function detectKeyRotationKind(surveys: readonly PeerStatus[]): KeyRotationKind {
   const seal = surveys.find((one) => one.seal !== undefined)?.seal;
   return seal !== undefined && seal.type !== 'shamir' ? 'rotate-recovery-key' : 'rotate-root-key';
 }
 
 interface RotationPreflight {
-  /** Undefined: whichever the cluster's shares are of. */
+  /** Default: detected from the cluster's seal. */
   readonly purpose?: KeyRotationKind;
-  /** A rotation that takes effect needs more rights than a drill. */
+  /** A rotation that takes effect needs more capabilities than a drill. */
   readonly takesEffect: boolean;
-  /** Whose shares authorise it, where they are not of the key itself: the root key under an auto-unseal seal. */
+  /** The kind of shares that authorise the rotation, if not `purpose`: for a root key with auto-unseal. */
   readonly shares?: KeyRotationKind;
-  /** What the login must be allowed beside it. */
+  /** Additional capabilities that the token needs. */
   readonly also?: readonly PolicyRule[];
 }
 
-/** Everything that can be known before people are asked. Changes nothing. */
+/** Runs all checks that are possible before shares are requested. Changes nothing. */
 export async function runRotationPreflight(
   run: PreflightContext,
   options: RotationPreflight,
@@ -131,14 +131,14 @@ function listRequiredCapabilities(
     rules.push([`${within}/verify`, 'read', 'update', 'delete'], [backup, 'read', 'delete']);
   }
   rules.push([endpointPath('downloadSnapshot'), 'read']);
-  // The last repair of a partial write.
+  // Needed to repair a partly written root key.
   if (openbao && path === 'sys/rotate/root') rules.push([within, 'update', 'sudo']);
-  // The cold proof.
+  // Needed to verify the new shares by sealing and unsealing the namespace.
   if (peer !== undefined && namespace !== '') rules.push([peer.sealPath, 'update'], [peer.unsealPath, 'update']);
   return rules;
 }
 
-/** What the token may do, as the server itself says. */
+/** Checks the token's capabilities with `sys/capabilities-self`. */
 async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRule[]): Promise<PreflightFinding[]> {
   const body = { paths: wanted.map(([path]) => path) };
   const reply = await session.inNamespace('').request(...apiCall('capabilitiesSelf'), body);
@@ -154,7 +154,9 @@ async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRu
   );
 }
 
-/** That this is answered at all shows that an audit device took the entry: with a broken one every call fails. */
+/**
+ * Checks for a working audit device. Any response shows that one logged the request: with a broken device, all fail.
+ */
 async function audit(session: PeerSession): Promise<PreflightFinding[]> {
   const reply = await session.inNamespace('').request(...apiCall('audits'));
   const devices = reply.status === 200 ? Object.keys(getResponseData(reply)).filter((name) => name.endsWith('/')) : [];
@@ -210,7 +212,7 @@ function rosterFits(
   return passedCheck('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
 }
 
-/** A custodian who has left cannot enroll, and the rotation that replaces the share must not wait for that. */
+/** Unlisted shares cause only a notice: a custodian who has left cannot enroll, and must not block the rotation. */
 function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding[] {
   const count = roster?.unlisted ?? 0;
   if (count === 0) return [];
@@ -225,7 +227,7 @@ function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding
 
 const FINDING = 'ssh-keys';
 
-/** The same for a rotation that issues shares. */
+/** Runs the preflight of a rotation that issues shares. */
 export async function runShareRotationPreflight(
   run: PreflightContext,
   { shares, threshold, custodians }: Pick<RotationScript, 'shares' | 'threshold' | 'custodians'>,
@@ -239,7 +241,9 @@ export async function runShareRotationPreflight(
   ];
 }
 
-/** Whether custodians who take part remotely can authorise it: only a receipt that they sign shows that they gave their share. */
+/**
+ * Checks that a threshold of remote custodians have SSH keys: only a signed receipt proves that they submitted a share.
+ */
 export function checkEnoughCustodiansHaveSshKeys({
   remote,
   roster,
@@ -253,7 +257,10 @@ export function checkEnoughCustodiansHaveSshKeys({
   return [ok ? passedCheck(FINDING, finding) : failedCheck(FINDING, finding, mend)];
 }
 
-/** The same of those who get new shares: each signs that they can read theirs, or the rotation never takes effect. */
+/**
+ * Checks that all new remote custodians have SSH keys: each must sign a proof of decryption before the rotation takes
+ * effect.
+ */
 export function checkNewCustodiansHaveSshKeys(
   { remote }: Pick<PreflightContext, 'remote'>,
   custodians: readonly Custodian[],
@@ -264,7 +271,7 @@ export function checkNewCustodiansHaveSshKeys(
   return [
     failedCheck(
       FINDING,
-      `no SSH key for ${without.join(', ')}; remote custodians must sign for their new share`,
+      `no SSH key for ${without.join(', ')}; remote custodians must sign a receipt for their new share`,
       "Add each custodian's SSH key to the ceremony script, under ssh, or run the ceremony without --remote.",
     ),
   ];

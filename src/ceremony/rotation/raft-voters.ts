@@ -8,7 +8,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
-/** The code of its findings. */
+/** Code of the findings of `checkRaftVoters`. */
 export const RAFT_VOTERS_CHECK_CODE = 'voters';
 const CATCH_UP_TIMEOUT_MS = 10_000;
 const MAX_LAST_CONTACT_MS = 10_000;
@@ -22,7 +22,7 @@ const server = v.object({
   last_index: v.pipe(v.number(), v.integer()),
 });
 
-/** `sys/storage/raft/autopilot/state`, the same on both servers. */
+/** The response of `sys/storage/raft/autopilot/state`, which is the same on OpenBao and Vault. */
 const autopilot = v.object({
   healthy: v.boolean(),
   failure_tolerance: v.number(),
@@ -38,11 +38,11 @@ const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
 /**
- * Whether Raft could lose a peer and nothing of what is written next: every voter healthy, heard within 10 s and at the
- * index that the leader has now within 10 s (healthy followers were seen to lag 2.5 to 5 s), and with three or more a
- * failure tolerance of at least one.
- * @param patience ms until what is not so yet is a finding; more where peers have just been restarted.
- * @param index a Raft index that autopilot must show for every peer. Its own numbers are seconds old.
+ * Checks that Raft could lose a peer without losing the next writes. Every voter must be healthy, have been contacted
+ * within 10 s, and reach the leader's current index within 10 s (healthy followers were seen to lag 2.5 to 5 s). With
+ * three or more peers, the failure tolerance must be at least one.
+ * @param patience milliseconds to wait before reporting a problem; use more after restarts.
+ * @param index a Raft index that autopilot must show for every peer. Autopilot's own numbers are seconds old.
  */
 export async function checkRaftVoters(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
@@ -96,9 +96,9 @@ async function readState(
 }
 
 /**
- * What is wrong with what Raft says of its peers, in words.
+ * Describes the problems in an autopilot state.
  * @param start the index that every peer must have reached.
- * @param peers how many quorate.yaml names.
+ * @param peers the number of peers in quorate.yaml.
  */
 export function findVoterProblems(state: AutopilotState, start: number, peers: number): string[] {
   const servers = Object.entries(state.servers);
@@ -118,9 +118,9 @@ export function findVoterProblems(state: AutopilotState, start: number, peers: n
   return faults;
 }
 
-/** Go's way of writing a duration (`1m2.5s`, `120ms`) in milliseconds. */
+/** Converts a Go duration (`1m2.5s`, `120ms`) to milliseconds. */
 function milliseconds(duration: string): number {
-  // What is shorter than these counts for nothing.
+  // Smaller units count as zero.
   const units: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   return [...duration.matchAll(/([\d.]+)(h|ms|m|s|us|µs|ns)/g)].reduce(
     (sum, [, count, unit = 's']) => sum + Number(count) * (units[unit] ?? 0),

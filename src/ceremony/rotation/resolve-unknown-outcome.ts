@@ -17,10 +17,10 @@ import { recordAndShowNote } from '../engine/manual-steps.ts';
 const LEADER_TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 1000;
 const MAX_ATTEMPTS = 20;
-/** A peer that opens and stops as often as this has a partly written root key, and does it again. */
+/** A peer that exits this many times after unsealing has a partly written root key, and will keep exiting. */
 const MAX_CRASHES_AFTER_UNSEAL = 2;
 
-/** While these last, the cluster is finding itself; everything is looked at again. */
+/** Errors that occur while the cluster is stabilising. After one, all checks are repeated. */
 const TRANSIENT_ERROR_CODES = new Set([
   ...FAILOVER_ERROR_CODES,
   'server-error',
@@ -29,11 +29,13 @@ const TRANSIENT_ERROR_CODES = new Set([
   'token-missing',
 ]);
 
-/** What happened is told by the server's 200 alone; without it, by looking, and then it is repaired. */
+/**
+ * Determines the rotation's outcome and repairs the cluster, unless the server confirmed the final request with a 200.
+ */
 export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'settle',
-    title: 'determine which shares are valid, and repair the cluster if neither set is',
+    title: 'determine whether the old or the new shares are valid, and repair the cluster if neither are',
     who: 'administrator, custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),
@@ -70,7 +72,7 @@ async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
     await recordValidShareSet(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
     return;
   }
-  // Before it counts as void: what is left of it must not be taken for something that could still be used.
+  // Delete the backup before recording the attempt as failed, so that its shares are not mistaken for usable ones.
   await runWhenLeaderElected(run, async (leadership) => {
     await (await RotationOperation.on(leadership.session, plan.purpose)).deleteBackup();
   });
@@ -81,7 +83,7 @@ async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   });
 }
 
-/** Those that went down and are up again get the shares that they want, while all who hold some are there. */
+/** Unseals restarted peers with either set, while all custodians are present. Returns the peers that stay sealed. */
 async function leftSealed(
   run: CeremonyContext,
   plan: RotationPlan,
@@ -95,9 +97,9 @@ async function leftSealed(
 }
 
 /**
- * Looks, and repairs what can be repaired, until it is known what the last call has done.
- * @param look undefined where it must begin anew.
- * @param again what is said after a fault that passes, and what the record says.
+ * Repeats `look` until the outcome of the rotation's final request is known.
+ * @param look checks and repairs the cluster; returns undefined to start again.
+ * @param again the texts to show and to record after a transient error.
  */
 export async function retryUntilRotationOutcomeKnown<T>(
   run: CeremonyContext,
@@ -133,7 +135,7 @@ export function warnRotationOutcomeUnknown(
   run.people.say('');
 }
 
-/** Says which set is live. Each outcome is recorded as it comes. */
+/** Repairs the cluster and returns the valid set of shares. Records each intermediate result. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
   const opened = { without: 0 };
   const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
@@ -156,7 +158,7 @@ function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewShare
   });
 }
 
-/** Repair 1: where the leader still holds the verification, the new shares given there again settle everything. */
+/** The first repair: if the leader still has the pending verification, resubmitting the new shares completes it. */
 async function giveAgain(
   run: CeremonyContext,
   plan: RotationPlan,
@@ -167,7 +169,7 @@ async function giveAgain(
   if (held === undefined) return undefined;
   const count = `${held.progress} of ${held.threshold}`;
   run.people.say(
-    `  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`,
+    `  ${operation.peer} is active and still has the pending verification of the new shares (${count} submitted). Nothing was cancelled.`,
   );
   run.people.say(
     `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whether or not the interrupted request took effect.`,
@@ -186,15 +188,15 @@ async function giveAgain(
 }
 
 /**
- * Whether shares opened a peer, where too few were open to elect a leader. The new ones come first: whoever holds them
- * is there.
+ * Unseals peers when too few are unsealed to elect a leader, and reports whether any was unsealed. Tries the new shares
+ * first, because their custodians are present.
  */
 async function openAgain(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
   if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
     run.people.say(
-      '!!  The peers unseal, but stop as soon as they become active: the root key was only partly written.',
+      '!!  The peers unseal, but exit as soon as they become active: the root key was only partly written.',
     );
-    await recordNoValidShares(run, `the peers of ${run.cluster.name} unseal, but stop as soon as they become active`);
+    await recordNoValidShares(run, `the peers of ${run.cluster.name} unseal, but exit as soon as they become active`);
     throw createNoValidSharesError(run);
   }
   const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
@@ -205,8 +207,8 @@ async function openAgain(run: CeremonyContext, plan: RotationPlan, opened: { wit
 }
 
 /**
- * Waits for a leader, as long as people do.
- * @param openAgain called when none leads; true when it has changed that.
+ * Waits for a leader, then runs `work` on it.
+ * @param openAgain called while there is no leader; returns true if it unsealed peers.
  */
 export async function runWhenLeaderElected<T>(
   run: CeremonyContext,

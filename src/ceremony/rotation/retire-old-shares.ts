@@ -19,13 +19,13 @@ import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 const OLD_SHARES_CHECK_CODE = 'old-shares';
 
-/** What the report says, so that nobody takes more comfort from it than there is. */
+/** Notes for the report on the limits of a rotation's protection. */
 const LIMITS = [
   'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
   'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 
-/** The old shares are shown to be dead, nothing is left over, and the roster names the new holders. */
+/** Verifies that the old shares are rejected, cleans up, and writes the roster of the new custodians. */
 export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: RETIRE_OLD_SHARES_STEP,
@@ -34,7 +34,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
     who: 'administrator, custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
     async run(run) {
-      // Somebody restarted more than the one of the proof, or a server crashed: nothing but these shares opens it.
+      // Other peers may have been restarted or have crashed, and only the new shares unseal them.
       if (plan.purpose === 'rotate-root-key') await unsealPeersWithNewShares(run, plan);
       await run.people.progress('waiting until every peer has caught up with the leader', () =>
         waitForRaftReplication(run, true),
@@ -51,21 +51,21 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
 }
 
 /**
- * Why no drill can show that the shares of this roster are dead, or undefined where one can: a drill takes as many
- * shares as the new threshold says.
+ * Returns the reason why a drill cannot show that the old shares are invalid, or undefined if it can. A drill takes
+ * exactly the new threshold of shares.
  */
 function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
   if (roster === undefined) return undefined;
   if (countShares(roster) < threshold) {
     return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;
   }
-  // So few of them never make the old key, be it alive or dead: the servers would refuse them either way.
+  // Fewer shares than the old threshold never reconstruct the old key, so a rejection would prove nothing.
   if (roster.threshold > threshold) {
     return `the old shares cannot be tested: the new threshold (${threshold}) is below the old one (${roster.threshold})`;
   }
   // Only the old threshold of custodians has to attend a rotation.
   if (roster.threshold < threshold) {
-    return `the old shares are not tested: the servers now require ${threshold} shares, and the rotation needed only ${roster.threshold}`;
+    return `the old shares are not tested: a test needs the new threshold of ${threshold} shares, but only ${roster.threshold} old custodians had to attend`;
   }
   return undefined;
 }
@@ -87,7 +87,7 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
       refusalIsAnswer: true,
     }));
   } catch (error) {
-    // Once they were seen to open the root key, nothing but a drill that refuses them will do.
+    // Once the servers have accepted the old shares, only a drill that rejects them is sufficient.
     if (!isQuorateError(error, 'ceremony-interrupted') || drilled.length > 0) throw error;
     const question = 'Too few old shares were entered to verify that the servers reject them.';
     if (!(await run.people.acceptException(question, 'go on'))) throw error;

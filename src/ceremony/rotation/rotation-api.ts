@@ -17,24 +17,24 @@ export type KeyRotationKind = 'rotate-root-key' | 'rotate-recovery-key';
 export interface RotationRequest {
   readonly shares: number;
   readonly threshold: number;
-  /** Base64 of binary OpenPGP public keys, one a share, in order. */
+  /** Base64 of binary OpenPGP public keys, one per share, in order. */
   readonly pgpKeys: readonly string[];
   /** Whether the server keeps a copy of the encrypted shares until it is deleted. */
   readonly backup: boolean;
-  /** The root key under an auto-unseal seal: no share is issued, and verification is refused (OpenBao 2.7.2: 400). */
+  /** For a root key with auto-unseal: no share is issued, and verification is refused (OpenBao 2.7.2: 400). */
   readonly issuesNothing?: boolean;
 }
 
-/** The server's copy of the encrypted shares: base64 of OpenPGP messages, by lower-case key fingerprint. */
+/** The server's backup of the encrypted shares: base64 OpenPGP messages, by lower-case key fingerprint. */
 interface Backup {
-  /** Of the rotation that they are of; a cancelled one leaves dead shares behind. */
+  /** The nonce of the rotation that issued the shares. A cancelled rotation leaves invalid shares behind. */
   readonly nonce: string;
   readonly shares: ReadonlyMap<string, readonly string[]>;
 }
 
 /**
- * A rotation of the root key or the recovery key on one server: `rotate/*` of OpenBao, `rekey/*` of Vault. All of its
- * state is in that one server's memory. Wherever shares are issued, verification is required.
+ * A root key or recovery key rotation on one server: OpenBao's `rotate/*` or Vault's `rekey/*`. Its state exists only
+ * in that server's memory. Verification is always required if shares are issued.
  */
 export class RotationOperation {
   readonly session: PeerSession;
@@ -55,14 +55,14 @@ export class RotationOperation {
     return this.session.peer.name;
   }
 
-  /** @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares). */
+  /** @throws QuorateError `denied`, `sealed`, `server-error` (also if the seal has no shares of this kind). */
   async status(): Promise<KeyOperationStatus> {
     return parseKeyOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
   }
 
   /**
-   * @throws QuorateError as `status`, and what a lost reply throws: then `status` tells; `ceremony-locked` where one is
-   *   under way already, and nothing was started.
+   * Starts the rotation. After a lost response, use `status` to find out whether it started.
+   * @throws QuorateError as `status`; transport errors; `ceremony-locked` if another rotation is in progress.
    */
   async start(request: RotationRequest): Promise<KeyOperationStatus & { readonly replyText: string }> {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
@@ -78,23 +78,23 @@ export class RotationOperation {
     return { ...parseKeyOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
   }
 
-  /** As `cancelKeyOperation`, its verification included; the old shares stay valid. */
+  /** Cancels the rotation and its verification, as `cancelKeyOperation` does. The old shares stay valid. */
   cancel(nonce: string): Promise<KeyOperationStatus | undefined> {
     return cancelKeyOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
   }
 
-  /** Whether it is the rotation with this nonce, and waits for its new shares. */
+  /** Reports whether the rotation with this nonce is awaiting verification. */
   async holds(nonce: string): Promise<boolean> {
     const status = await this.status();
     return status.started && status.nonce === nonce && status.verificationNonce !== '';
   }
 
-  /** The verification under way, or undefined where the server holds none. */
+  /** Returns the status of the pending verification, or undefined if there is none. */
   verification(): Promise<KeyOperationStatus | undefined> {
     return fetchKeyOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
   }
 
-  /** Undefined where there is none. */
+  /** Returns the server's backup of the new shares, or undefined if there is none. */
   async backup(): Promise<Backup | undefined> {
     const [method, path] = this.#backupCalls().read;
     const reply = await this.session.request(method, path);
@@ -117,7 +117,7 @@ export class RotationOperation {
 
   #backupCalls(): { readonly read: ApiCall<'GET'>; readonly delete: ApiCall<'DELETE'> } {
     const at = { operation: this.path };
-    // Vault has them beside the operation: sys/rekey/backup, sys/rekey/recovery-key-backup.
+    // Vault's paths are irregular: sys/rekey/backup, sys/rekey/recovery-key-backup.
     return this.path === 'sys/rekey-recovery-key'
       ? { read: apiCall('readRecoveryShareBackup'), delete: apiCall('deleteRecoveryShareBackup') }
       : { read: apiCall('readShareBackup', at), delete: apiCall('deleteShareBackup', at) };

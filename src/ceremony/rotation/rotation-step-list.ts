@@ -21,7 +21,7 @@ import { createRotationSnapshotStep } from './pre-rotation-snapshot.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
 import { createVerifyNewSharesStep } from './verify-new-shares.ts';
 
-/** The steps of a rotation that issues shares, in the order in which they are printed and run. */
+/** Returns the steps of a rotation that issues shares, in order. */
 export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[] {
   const steps = [
     createRotationLockStep(plan),
@@ -44,12 +44,12 @@ function proofStep(plan: RotationPlan): CeremonyStep {
     : createNamespaceUnsealCheckStep(plan, plan.namespace);
 }
 
-/** The steps with the lock around them, freed where one fails and leaves nothing. */
+/** Appends the lock release to `steps`, and also releases the lock if a step fails without leaving state behind. */
 export function withLockReleaseOnFailure(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
   return [...steps.map((step) => withLockReleaseOnError(step, leavesNothing)), releaseLockStep];
 }
 
-/** Whether others may run a ceremony before this one is resumed. */
+/** Reports whether other ceremonies may safely run before this one is resumed. */
 async function leavesNothing(run: CeremonyContext): Promise<boolean> {
   return (
     getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listPeersWithKeyOperations(run)).length === 0
@@ -72,7 +72,8 @@ export function createRotationLockStep(plan?: RotationPlan): CeremonyStep {
       if (attempt?.isUnsettled === true) return;
       if (attempt?.live?.set === 'new' && plan?.purpose === 'rotate-root-key')
         await unsealPeersWithNewShares(run, plan);
-      // Sealed for its proof by a session that was interrupted, and locked still: the proof opens it.
+      // An interrupted session sealed the namespace to test the new shares, and still holds the lock. That step unseals
+      // it.
       if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isClusterSealed(run))) return;
       await acquireAndRecordLock(run);
       await cancelStaleKeyOperations(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });

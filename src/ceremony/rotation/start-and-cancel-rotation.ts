@@ -21,9 +21,9 @@ const MAX_ATTEMPTS = 4;
 const LEADER_CHANGE_DELAY_MS = 2000;
 
 /**
- * Starts an operation on the active peer, with nothing else under way on any, and does `work` with it. When the
- * leadership changes, all is cancelled everywhere and it starts again, unless the last call of a rotation may have been
- * made: that is settled first. When `work` fails it is cancelled; when it succeeds it stays as it is.
+ * Cancels stale operations on all peers, starts a rotation on the active node, and runs `work` with it. After a leader
+ * change, cancels everything and starts again, unless the final request may have been sent, which must be resolved
+ * first. Cancels the rotation if `work` fails, and leaves it unchanged if `work` succeeds.
  */
 export async function withRotationOperation<T>(
   run: CeremonyContext,
@@ -44,7 +44,7 @@ export async function withRotationOperation<T>(
       await storeNonceInCeremonyLock(run, leadership, nonce);
       return await work({ use, purpose, leadership, operation, nonce });
     } catch (error) {
-      // An operation without an owner only stands in the way, or comes alive later.
+      // An abandoned operation would block others, or reappear later.
       if (leadership !== undefined && operation !== undefined)
         await cancelOwnRotation(run, leadership, operation).catch(() => undefined);
       const unsettled = use === 'rotation' && getCurrentRotationAttempt(run.events)?.lastCallSent === true;
@@ -55,10 +55,10 @@ export async function withRotationOperation<T>(
         event: 'exception',
         expected: `no leader change during the ${use}`,
         happened: `${error.code}: ${error.message}`.slice(0, 390),
-        decision: 'cancelled on every peer and started again',
+        decision: `the ${use} was cancelled on every peer and started again`,
         by: 'quorate',
       });
-      // A peer that has just lost the leadership does not tell at once what it still holds.
+      // A peer that has just lost leadership does not report its own operations at once.
       await sleep(LEADER_CHANGE_DELAY_MS, undefined, { signal: run.signal });
     } finally {
       leadership?.close();
@@ -67,9 +67,10 @@ export async function withRotationOperation<T>(
 }
 
 /**
- * Cancels what this ceremony has started there, and nothing of anybody else's. Where the last share of a rotation could
- * have been given, and was not, the record says so from then on.
- * @returns whether it says so. @throws QuorateError as `RotationOperation.cancel`.
+ * Cancels the rotation only if this ceremony started it. If the last share was recorded as being sent but was never
+ * submitted, records that.
+ * @returns true if the last share was recorded as void.
+ * @throws QuorateError as `RotationOperation.cancel`.
  */
 export async function cancelOwnRotation(
   run: CeremonyContext,
@@ -87,8 +88,8 @@ export async function cancelOwnRotation(
 }
 
 /**
- * Whether an operation that wanted shares until it was cancelled has never had all of them. One whose write has failed
- * waits for shares again, from none on, as if nobody had given any.
+ * Reports whether a cancelled rotation certainly never received its last share. Progress alone is not enough: after a
+ * failed write, the rotation waits for shares again with a progress of zero.
  */
 async function wasNotGiven(
   run: CeremonyContext,
@@ -96,9 +97,9 @@ async function wasNotGiven(
   attempt: RotationAttempt,
   { progress, required }: KeyOperationStatus,
 ): Promise<boolean> {
-  // In the room all but the last were counted when the last was in hand.
+  // With local custodians, all other shares had been counted when the last one was entered.
   if (wasLastShareEnteredLocally(attempt)) return required > 1 && progress === required - 1;
-  // Otherwise writes fail with the leadership, or whose share was the last was told of it.
+  // With remote custodians, a failed write shows as a leader change, or in the last custodian's receipt.
   if (!hasSameLeaderSinceLastShare(attempt, leadership)) return false;
   const { signal } = new AbortController(); // also after Ctrl-C
   await leadership.check({ signal });

@@ -8,14 +8,14 @@ import { withRotationOperation } from './start-and-cancel-rotation.ts';
 
 interface DrillResult {
   readonly opens: boolean;
-  /** Whose shares did, as far as a roster knows. */
+  /** The custodians whose shares were accepted, as far as the roster identifies them. */
   readonly givers: readonly string[];
 }
 
 /**
- * Finds out whether a set of shares opens the cluster, and changes nothing: a 1-of-1 rotation with verification, which
- * is cancelled once the server has said that the shares are right. Its one void share is encrypted to a key that
- * nobody holds, so that not even a stale operation on another peer can be brought alive.
+ * Tests a set of shares without changing the cluster: starts a 1-of-1 rotation with verification, and cancels it once
+ * the server has accepted the shares. The one new share is encrypted to a discarded key, so that not even a stale
+ * operation on another peer can be completed.
  */
 export async function runShareDrill(
   run: CeremonyContext,
@@ -36,7 +36,7 @@ export async function runShareDrill(
         'server-response',
         `${operation.peer} returned an unencrypted share from the test rotation (drill)`,
         {
-          hint: "The test rotation was cancelled, so that share is not valid. Check the server's version.",
+          hint: "The test rotation was cancelled, so the unencrypted share is not valid. Check the server's version.",
         },
       );
     }

@@ -9,16 +9,16 @@ import type { ShareSet } from '../quorum/share-set.ts';
 const STATUS_TIMEOUT_MS = 5000;
 const REOPENED = 'reopened';
 
-/** From how many open peers on there is nothing to open again: any, or as many as can elect a leader. */
+/** The number of unsealed peers that is enough: any one, or a majority that can elect a leader. */
 type RequiredUnsealedPeers = 'one' | 'a majority';
 
 /**
- * After a crash that left too few peers open: what was in the servers' memory is gone, and with it both repairs, so
- * that starting and unsealing them can harm nothing any more. People start what is down. Then the sets are tried one
- * after the other on every sealed peer; a set that is wrong is refused, and changes nothing.
- * @returns `opened` when shares opened one; `waiting` when enough are open already, or no share opens the seal;
- *   `refused` when no set opens any.
- * @throws QuorateError `not-ready` when nobody starts them.
+ * Unseals the cluster after a crash that left too few peers unsealed. The in-memory state that both repairs need is
+ * gone, so starting and unsealing peers can do no further harm. Has the operators start the stopped servers, then tries
+ * each set on every sealed peer; a wrong set is rejected and changes nothing.
+ * @returns `opened` if shares unsealed a peer; `waiting` if enough peers are already unsealed, or `sets` is empty;
+ * `refused` if no set unseals any peer.
+ * @throws QuorateError `not-ready` if the servers are not started.
  */
 export async function unsealAfterCrash(
   run: CeremonyContext,
@@ -29,7 +29,7 @@ export async function unsealAfterCrash(
   run.people.say('');
   const which = (await areEnoughPeersUnsealed(run, 'one')) ? 'Too few peers' : 'No peer';
   run.people.say(
-    `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The outcome now depends on the data on disk.`,
+    `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The rotation's outcome now depends on the data on disk.`,
   );
   await startThoseThatAreDown(run);
   if (sets.length === 0 || (await areEnoughPeersUnsealed(run, enough))) return 'waiting';
@@ -38,8 +38,8 @@ export async function unsealAfterCrash(
 }
 
 /**
- * Tries the sets one after the other on every peer that is sealed.
- * @returns the peers that are open now, and the name of the set that did it.
+ * Tries each set in turn on every sealed peer.
+ * @returns the name of the successful set, by newly unsealed peer.
  */
 export async function tryShareSetsOnSealedPeers(
   run: CeremonyContext,
@@ -63,7 +63,6 @@ export async function tryShareSetsOnSealedPeers(
   return opened;
 }
 
-/** Whether enough peers are open. */
 export async function areEnoughPeersUnsealed(run: CeremonyContext, enough: RequiredUnsealedPeers): Promise<boolean> {
   const surveys = await look(run);
   const open = surveys.filter(isPeerUnsealed).length;
@@ -74,7 +73,7 @@ function look(run: CeremonyContext): Promise<readonly PeerStatus[]> {
   return fetchClusterStatus(run, STATUS_TIMEOUT_MS);
 }
 
-/** As many as lead a cluster are enough: one may be beyond help. */
+/** Has the operators start the unreachable servers. A majority is enough: one server may be unrecoverable. */
 async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
   const mute = (surveys: readonly PeerStatus[]): readonly PeerStatus[] =>
     surveys.filter(({ state }) => state === 'unreachable');
@@ -91,7 +90,7 @@ async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
   });
 }
 
-/** The names of the peers that the set opened. */
+/** Submits one set of shares, and returns the names of the peers that it unsealed. */
 async function tryOn(run: CeremonyContext, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
   const refused: CeremonyContext['people']['refused'] = (error) =>
     error.code === 'shares-wrong' ? Promise.reject(error) : run.people.refused(error);

@@ -20,7 +20,7 @@ const MAX_RESTART_PROMPTS = 5;
 const STATUS_TIMEOUT_MS = 5000;
 const COLD = 'cold';
 
-/** The proof that counts: a peer that knows nothing but its disk opens with the new shares. */
+/** Verifies the new shares conclusively, by unsealing a restarted peer that has only the data on its disk. */
 export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
   const which = plan.cold ?? 'one standby';
   return {
@@ -32,7 +32,7 @@ export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
   };
 }
 
-/** A restart does not need recovery shares: a drill with them is the proof. */
+/** Verifies new recovery shares with a drill, because a restart does not use them. */
 export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'live',
@@ -46,20 +46,20 @@ export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
   };
 }
 
-/** Whether a restarted peer has shown that what is new opens it. */
+/** Reports whether the record shows that the new key of the current attempt was verified. */
 export function isNewKeyVerified(run: CeremonyContext): boolean {
   return findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], COLD).some(({ ok }) => ok);
 }
 
-/** Records that proof. */
+/** Records that the new key was verified. */
 export function recordNewKeyVerified(run: CeremonyContext, finding: string): Promise<void> {
   return run.record({ event: 'check', code: COLD, ok: true, finding: finding.slice(0, 390) });
 }
 
 /**
- * After a crash of all peers since the last call, what they know is from their disks alone: opened with the new shares
- * and no others, they are the proof.
- * @throws QuorateError `outcome-unknown` when the new shares open none.
+ * Unseals with the new shares if all peers have crashed since the final request. The peers then have only the data on
+ * their disks, so success also verifies the new key.
+ * @throws QuorateError `outcome-unknown` if the new shares unseal no peer.
  */
 export async function unsealAfterCrashWithNewShares(run: CeremonyContext, fresh: ShareSet): Promise<void> {
   const crashed = await unsealAfterCrash(run, [fresh]);
@@ -67,14 +67,14 @@ export async function unsealAfterCrashWithNewShares(run: CeremonyContext, fresh:
   if (crashed !== 'opened') return;
   await recordNewKeyVerified(
     run,
-    'all peers were down, and those that are back were unsealed with only the new shares',
+    'all peers were down, and only the new shares were used to unseal the restarted peers',
   );
   run.people.say('  verified by unsealing after a crash: the NEW shares are valid');
 }
 
 /**
- * After it took effect, a peer that went down wants the new shares, which no roster outside of this ceremony has yet;
- * when all did, nobody leads before. A peer that opens so knew nothing but its disk.
+ * Unseals peers that restarted after the rotation took effect. They need the new shares, which no roster outside this
+ * ceremony lists yet; if all restarted, there is no leader until then. Unsealing such a peer also verifies the new key.
  */
 export async function unsealPeersWithNewShares(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   const fresh = getNewShareSet(run, plan);
@@ -110,7 +110,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan): Promise<voi
   run.people.say(`  verified by restarting and unsealing ${peer.name}: the NEW shares are valid`);
 }
 
-/** The script's peer; else one that is sealed already, by an interruption of this step; else a standby. */
+/** Chooses the peer named in the script, else one that an interruption left sealed, else a standby. */
 export async function choosePeerToRestart(run: CeremonyContext, plan: Pick<RotationPlan, 'cold'>): Promise<Peer> {
   const surveys = await fetchClusterStatus(run);
   const named = plan.cold === undefined ? undefined : surveys.find(({ peer }) => peer.name === plan.cold);
@@ -121,7 +121,7 @@ export async function choosePeerToRestart(run: CeremonyContext, plan: Pick<Rotat
   return chosen.peer;
 }
 
-/** People restart it; quorate sees for itself that it is sealed. */
+/** Has an operator restart the peer, and returns its seal status once it is sealed. */
 async function sealedPeer(run: CeremonyContext, peer: Peer): Promise<SealStatus> {
   for (let asked = 0; asked < MAX_RESTART_PROMPTS; asked += 1) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
@@ -132,7 +132,7 @@ async function sealedPeer(run: CeremonyContext, peer: Peer): Promise<SealStatus>
     while (Date.now() < deadline) {
       const now = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
       if (now?.sealed === true && now.initialised) return now;
-      // Still open: it was not restarted.
+      // The peer is still unsealed, so it was not restarted.
       if (now?.sealed === false && Date.now() > deadline - RESTART_TIMEOUT_MS + 5000) break;
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }

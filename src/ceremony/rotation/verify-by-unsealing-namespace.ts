@@ -21,9 +21,9 @@ const SEAL_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
 
 /**
- * The cold proof in a namespace. A standby that restarts follows the leader into it without any share (OpenBao 2.7.2),
- * so that it would prove nothing: the namespace itself is sealed, and opened with the new shares. They are all at hand,
- * and a drill has shown them to be live, before it is sealed: it is away for a moment only.
+ * Verifies a namespace's new shares by sealing the namespace and unsealing it with them. A restart would prove nothing:
+ * a standby follows the leader into the namespace without shares (OpenBao 2.7.2). The shares are collected and tested
+ * in a drill first, so the namespace is sealed only briefly.
  */
 export function createNamespaceUnsealCheckStep(plan: RotationPlan, namespace: string): CeremonyStep {
   return {
@@ -39,10 +39,10 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
   const set = getNewShareSet(run, plan);
   const held: SubmittedShare[] = [];
   try {
-    // Sealed already: an interruption of this step.
+    // If the namespace is already sealed, this step was interrupted: continue with the unseal.
     if ((await selectPeersToUnseal(run, await fetchClusterStatus(run))).sealed.length === 0) {
       await waitForRaftReplication(run, true);
-      // Remote custodians keep theirs: what the drill takes from them is at hand.
+      // Remote custodians keep their shares; taking part in the drill shows that they are available.
       const isRoom = run.remote === undefined;
       if (
         isRoom &&
@@ -73,7 +73,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
   });
 }
 
-/** People who give what is held, in their order; after that they are asked. */
+/** Returns a context that answers share prompts from `held`, in order, and then asks the custodians. */
 function replaying(run: CeremonyContext, held: readonly SubmittedShare[]): CeremonyContext {
   const left = [...held];
   const nextShare: CeremonyContext['people']['nextShare'] = async (request): Promise<ShareInput | null> => {

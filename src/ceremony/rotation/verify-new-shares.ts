@@ -22,7 +22,7 @@ const MAX_ATTEMPTS = 3;
 const ROTATION_PENDING_HINT =
   'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
 
-/** New shares make the rotation take effect. */
+/** Submits the new shares for verification, which commits the rotation. */
 export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'verify',
@@ -37,7 +37,7 @@ export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
         } catch (error) {
           const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
           if (sent || !isQuorateError(error, 'leader-changed') || tries === MAX_ATTEMPTS) throw error;
-          // Nothing has taken effect, and what was issued is void: all of it once more.
+          // Nothing has taken effect and the issued shares are invalid, so repeat all earlier steps.
           run.people.say(`${error.message}. The rotation starts again from the old shares.`);
           await requestNewShares(run, plan);
           await fetchNewSharesFromRekeyBackup(run, plan);
@@ -59,7 +59,7 @@ async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
         `${operation.peer} is now the active node, and has no state for this rotation`,
       );
     }
-    // Remote custodians may give the last share from their invitation on: it is looked at right before that.
+    // With remote custodians, the check runs just before the invitation, after which any share may be the last.
     if (run.remote === undefined) await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
     const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan), async () => {
       await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
@@ -72,14 +72,15 @@ async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
         'the server accepted the last share (200): the NEW shares are valid',
       );
     }
-    // Anything else is for the next step, which looks before it does anything.
+    // The next step resolves any other outcome, and checks the cluster before it acts.
   });
 }
 
 /**
- * What the preflight saw must still be so: with a quorum lost in the last call, only a part may be written (OpenBao 2.7.2).
- * @param hint what becomes of the rotation otherwise, and what people do.
- * @throws QuorateError `preflight-failed`; `leader-changed` where another peer leads, whatever else there is.
+ * Repeats the preflight's health checks: losing Raft quorum during the final request can leave it partly written
+ * (OpenBao 2.7.2).
+ * @param hint describes the rotation's state and the next action, for the error.
+ * @throws QuorateError `preflight-failed`; `leader-changed`, which takes precedence, if the leader has changed.
  */
 export async function assertReadyToCompleteRotation(
   run: CeremonyContext,

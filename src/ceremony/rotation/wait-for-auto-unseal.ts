@@ -8,13 +8,13 @@ import { areEnoughPeersUnsealed, unsealAfterCrash } from './unseal-after-crash.t
 import { pollUntil } from '../../core/retry.ts';
 
 const AUTO_UNSEAL_TIMEOUT_MS = 60_000;
-/** Three tries of the server, which makes one every 5 s (OpenBao 2.7.2). */
+/** Covers three auto-unseal attempts; the server makes one every 5 s (OpenBao 2.7.2). */
 const STILL_SEALED_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 1000;
 
 /**
- * Has people restart a peer whose seal opens it, and waits until it has.
- * @throws QuorateError `not-ready` when it was not restarted, or stays sealed.
+ * Has an auto-unseal peer restarted, and waits until it is unsealed.
+ * @throws QuorateError `not-ready` if it was not restarted, or stays sealed.
  */
 export async function restartAndAwaitAutoUnseal(run: CeremonyContext, peer: Peer, command?: string): Promise<void> {
   await requestPeerRestart(run, peer, `Restart the server of ${peer.name}, and no other.`, { command });
@@ -36,10 +36,10 @@ export async function restartAndAwaitAutoUnseal(run: CeremonyContext, peer: Peer
 }
 
 /**
- * After a crash of so many peers that none leads, while it is unknown whether the last call took effect: people start
- * what is down, and the seal opens it, unless the root key was only partly written.
- * @returns whether enough have opened; false where enough were open all the time.
- * @throws QuorateError `outcome-unknown` when the peers stay sealed, `not-ready` when nobody starts them.
+ * Handles the loss of Raft quorum while the final request's outcome is unknown. Has the operators start the stopped
+ * servers, which auto-unseal unless the root key was only partly written.
+ * @returns true once a majority has unsealed; false if a majority was already unsealed.
+ * @throws QuorateError `outcome-unknown` if the peers stay sealed, `not-ready` if they are not started.
  */
 export async function awaitAutoUnsealAfterCrash(run: CeremonyContext): Promise<boolean> {
   if (await areEnoughPeersUnsealed(run, 'a majority')) return false;
@@ -49,7 +49,7 @@ export async function awaitAutoUnsealAfterCrash(run: CeremonyContext): Promise<b
   throw createStillSealedError(run);
 }
 
-/** A seal that does not answer looks the same from outside; only the server's log tells them apart. */
+/** An unresponsive seal and a partly written root key look the same; only the server's log distinguishes them. */
 function createStillSealedError(run: CeremonyContext): QuorateError {
   return new QuorateError('outcome-unknown', `the peers of ${run.cluster.name} are running, but do not auto-unseal`, {
     hint: `Check their logs. If the seal (HSM, key service) did not respond, fix it, restart the peers and resume. If the logs say "invalid key", the root key was only partly written: stop all peers. ${formatRestoreHint(run, 'the old root key')}`,

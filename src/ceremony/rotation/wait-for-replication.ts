@@ -7,13 +7,13 @@ import { pollUntil } from '../../core/retry.ts';
 
 const APPLY_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 250;
-/** Waited where Raft's indexes are not reported: healthy followers were seen to lag by up to 5 s. */
+/** Fixed wait if Raft indexes are not reported: healthy followers were seen to lag by up to 5 s. */
 const MAX_FOLLOWER_LAG_MS = 5000;
 
 /**
- * Waits until every unsealed peer has applied what the leader has committed by now. A follower that is restarted
- * before that wakes up in the old state, and opens with the old shares (OpenBao 2.7.2).
- * @param every a peer that is sealed or does not answer is a fault too.
+ * Waits until every unsealed peer has applied the leader's current commit index. A follower that restarts earlier comes
+ * back in the old state, and needs the old shares (OpenBao 2.7.2).
+ * @param every also fails if a peer is sealed or unreachable.
  * @throws QuorateError `not-ready`.
  */
 export async function waitForRaftReplication(

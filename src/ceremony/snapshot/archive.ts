@@ -15,7 +15,7 @@ const metaSchema = v.object({
   Configuration: v.object({ Servers: v.nullish(v.array(v.object({ Address: v.string() })), []) }),
 });
 
-/** What the files around a snapshot's storage entries say. */
+/** Metadata from the snapshot archive, apart from its storage entries. */
 export interface SnapshotArchiveMetadata {
   /** RFC 3339, by the server's clock. */
   readonly taken: string;
@@ -24,7 +24,7 @@ export interface SnapshotArchiveMetadata {
   readonly raftAddresses: readonly string[];
 }
 
-/** The error for a file that no server would restore. */
+/** Returns the error for a file that no server would restore. */
 export function createInvalidSnapshotError(name: string, why: string): QuorateError {
   return new QuorateError('snapshot-invalid', `${name} ${why}`, {
     hint: 'Use another copy of the snapshot. It must be the file as the server sent it: not unpacked, and not encrypted again.',
@@ -33,8 +33,8 @@ export function createInvalidSnapshotError(name: string, why: string): QuorateEr
 
 /**
  * Yields the storage entries of a snapshot, one at a time, and verifies the archive's checksums at the end.
- * @param name for messages.
- * @throws QuorateError `snapshot-invalid`; whatever `compressed` throws.
+ * @param name the snapshot's name in error messages.
+ * @throws QuorateError `snapshot-invalid`; the errors of `compressed`.
  */
 export async function* readSnapshotArchive(
   compressed: AsyncIterable<Uint8Array>,

@@ -19,9 +19,9 @@ interface Endpoint {
 }
 
 /**
- * Checks that the servers which wrote the snapshot are off: their Raft ports, which only an unsealed server opens, and
- * the API addresses in the manifest. Only a refused connection counts as off.
- * @param surveys of the peers that the snapshot is restored onto, which may have the old addresses.
+ * Checks that the servers that wrote the snapshot are stopped, by probing their Raft ports, which only an unsealed
+ * server opens, and the API addresses in the manifest. Only a refused connection counts as stopped.
+ * @param surveys the statuses of the target peers, which may reuse the old addresses.
  */
 export async function checkOldClusterStopped(
   { raftAddresses, manifest }: SnapshotFile,
@@ -37,7 +37,7 @@ export async function checkOldClusterStopped(
   // A pod's name proves nothing: the old pods may run under the same names in another Kubernetes cluster.
   const isReplaced = ({ host }: Endpoint): boolean =>
     replaced.some(({ peer }) => peer.settings.pod === undefined && parseEndpoint(peer.address)?.host === host);
-  // This machine's own network says nothing about the servers behind a proxy or in Kubernetes.
+  // A probe from this machine cannot reach servers behind a proxy or in Kubernetes, so it would prove nothing.
   const isDirect = peers.every(({ settings }) => settings.proxy === undefined && settings.pod === undefined);
   const results = await Promise.all(
     urls
@@ -56,7 +56,7 @@ export async function checkOldClusterStopped(
     return failedCheck(
       OLD_CLUSTER_CHECK_CODE,
       `the snapshot's original cluster is still running at ${list('answers')}`,
-      'Stop its servers first: a second copy revokes its leases and changes its database passwords. To test a snapshot, use quorate snapshot verify --open.',
+      "Stop the original cluster's servers first: a restored copy would revoke the original's leases and change its database passwords. To test a snapshot, use quorate snapshot verify --open.",
     );
   }
   if (list('unknown') !== '' || results.length === 0) {
@@ -66,7 +66,7 @@ export async function checkOldClusterStopped(
       `Make sure that those servers are off and stay off. Then add --accept ${OLD_CLUSTER_UNKNOWN} --reason TEXT.`,
     );
   }
-  return passedCheck(OLD_CLUSTER_CHECK_CODE, `no server of the old cluster is unsealed: ${list('off')}`);
+  return passedCheck(OLD_CLUSTER_CHECK_CODE, `the old cluster is not running (stopped or sealed: ${list('off')})`);
 }
 
 function parseEndpoint(address: string): Endpoint | undefined {

@@ -11,10 +11,10 @@ import { findSnapshotRoster } from './find-custodian-roster.ts';
 import { formatThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
 
-/** The entries by which a script names a snapshot and its shares. */
+/** Script fields that identify a snapshot and its shares. */
 export const SNAPSHOT_SCRIPT_FIELDS = {
   file: scriptFilePathSchema,
-  /** Either of these, where the snapshot has no manifest and several generations fit. */
+  /** Set `generation` or `roster` if the snapshot has no manifest and several generations match. */
   generation: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   roster: v.optional(scriptFilePathSchema),
 } as const;
@@ -24,20 +24,20 @@ type Reader = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;
 
 export interface ChosenSnapshot {
   readonly snapshot: SnapshotFile;
-  /** Of the shares that belong to it; undefined where no roster is kept. */
+  /** The roster of the snapshot's shares; undefined if no roster is kept. */
   readonly roster: Roster | undefined;
-  /** Only the number of shares and the date speak for that roster. */
+  /** True if the roster was inferred only from the share count and the date. */
   readonly isAssumed: boolean;
 }
 
 const SNAPSHOT = 'snapshot';
 
-/** A large file is read once in a session, although the preflight and several steps need it. */
+/** Caches each script's snapshot, so that a large file is read only once per session. */
 const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
 
 /**
- * Reads the script's snapshot, and finds its roster.
- * @param live the running cluster's own state, for a restore in place.
+ * Reads the script's snapshot and finds its roster.
+ * @param live the running cluster's metadata, for an in-place restore.
  * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findSnapshotRoster`.
  */
 export async function chooseSnapshot(
@@ -79,7 +79,7 @@ export async function chooseSnapshot(
     current: run.roster,
   });
   const isAssumed = Object.values(clues).every((clue) => clue === undefined);
-  // New machines may have another name in quorate.yaml.
+  // A cluster on new machines may have a different name in quorate.yaml.
   return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name }, isAssumed };
 }
 
@@ -91,7 +91,7 @@ export function describeChosenSnapshot({ snapshot, roster, isAssumed }: ChosenSn
   return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${formatUtcMinute(taken)} UTC; ${shares}, ${generation}`;
 }
 
-/** Binds the ceremony to this file and generation. */
+/** Records the choice, which binds the ceremony to this file and generation. */
 export async function recordChosenSnapshot(
   run: CeremonyContext,
   choice: ChosenSnapshot,
@@ -105,13 +105,16 @@ export async function recordChosenSnapshot(
   run.people.say(`  ${finding}`);
 }
 
-/** Returns the facts that `recordChosenSnapshot` has recorded last. */
+/** Returns the facts last recorded by `recordChosenSnapshot`. */
 export const getRecordedSnapshotDetails = ({
   events,
 }: Pick<CeremonyContext, 'events'>): Readonly<Record<string, unknown>> | undefined =>
   findRecordedChecks(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
 
-/** Returns the choice that `recordChosenSnapshot` has recorded. @throws QuorateError `record-invalid` if the file is another. */
+/**
+ * Returns the choice recorded by `recordChosenSnapshot`.
+ * @throws QuorateError `record-invalid` if the file has changed.
+ */
 export async function reloadChosenSnapshot(run: CeremonyContext, script: SnapshotScript): Promise<ChosenSnapshot> {
   const { digest, generation } = getRecordedSnapshotDetails(run) ?? {};
   const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));

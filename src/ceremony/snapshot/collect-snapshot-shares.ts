@@ -7,17 +7,17 @@ import type { Roster } from '../roster/schema.ts';
 
 const SNAPSHOT_OPENS = 'snapshot-opens';
 
-/** What to do when quorate has taken the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
+/** Hint for when quorate chose the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
 export const WRONG_SNAPSHOT_SHARES_HINT =
   'A snapshot needs the shares that were valid when it was taken. To use other shares, start again with --generation N, or with --roster FILE from the record of their rotation.';
 
-/** Returns the snapshot's shares as custodians are asked for them. */
+/** Returns the share set with which to prompt for the snapshot's shares. */
 export function getSnapshotShareSet(run: Pick<CeremonyContext, 'roster'>, roster: Roster | undefined): ShareSet {
   if (roster === undefined) return { name: 'the shares' };
   return { name: roster.generation < (run.roster?.generation ?? 0) ? 'the old shares' : 'the shares', roster };
 }
 
-/** As `HeldShares.collect`. A share that the snapshot's roster lacks may well be a valid one of another generation. */
+/** Like `InMemoryShares.collect`, but explains that a share missing from the roster may be from another generation. */
 export function collectSnapshotShares(
   run: CeremonyContext,
   held: InMemoryShares,
@@ -32,7 +32,7 @@ export function collectSnapshotShares(
   return held.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);
 }
 
-/** Records that a server has opened the snapshot with shares of this set. */
+/** Records that a server decrypted the snapshot with shares of this set. */
 export async function recordSnapshotDecrypted(
   run: CeremonyContext,
   { roster }: ShareSet,

@@ -7,7 +7,7 @@ import { readFileChunks } from './inspect.ts';
 
 const CONCURRENT_READS = 8;
 const MAX_LISTED_FAILURES = 10;
-/** The server refuses to show these. It has decrypted the keyring, or it could read no other entry. */
+/** Entries that `sys/raw` refuses to return. The keyring must have decrypted, or no other entry could be read. */
 const PROTECTED = /^core\/(?:keyring|cluster\/local\/info)/;
 /** A key term (4 bytes), a format version (1), a nonce (12) and a tag (16) surround each encrypted value. */
 const BARRIER_OVERHEAD_BYTES = 33;
@@ -20,14 +20,14 @@ export interface SnapshotDecryptionResult {
   /** Entries of namespaces with their own seal. */
   sealed: number;
   failed: number;
-  /** The first failures. */
+  /** The messages of the first few failures. */
   readonly failures: string[];
 }
 
 /**
- * Has a server in recovery mode decrypt every entry that the snapshot file lists. The plaintext is overwritten as it
- * arrives, and is never parsed.
- * @throws QuorateError `cancelled`, and the errors of a server that does not answer.
+ * Has a server in recovery mode decrypt every entry in the snapshot file. The plaintext is overwritten as it arrives,
+ * and is never parsed.
+ * @throws QuorateError `cancelled`; transport errors.
  */
 export async function decryptEverySnapshotEntry(
   session: PeerSession,

@@ -10,8 +10,9 @@ import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspec
 export const RAFT_SNAPSHOT_API_PATH = endpointPath('downloadSnapshot');
 
 /**
- * Streams a snapshot into a new file, and has `check` read the file back. The file is removed if either fails.
- * @throws QuorateError `file-exists`, `file-invalid` (a full disk too), `denied`; as `explainCutOff`; as a lost server.
+ * Streams a snapshot into a new file, and has `check` read the file back. Removes the file if either fails.
+ * @throws QuorateError `file-exists`, `file-invalid` (also for a full disk), `denied`; transport errors; as
+ * `explainCutOff`.
  */
 export function downloadSnapshot<T>(
   session: PeerSession,
@@ -31,7 +32,10 @@ export function downloadSnapshot<T>(
   });
 }
 
-/** Inspects the cluster's current state by a snapshot that is stored nowhere. @throws as `downloadSnapshot`. */
+/**
+ * Inspects the cluster's current state by streaming a snapshot without storing it.
+ * @throws as `downloadSnapshot`.
+ */
 export async function fetchCurrentSnapshotMetadata(
   session: PeerSession,
   signal: AbortSignal,
@@ -58,8 +62,9 @@ export async function fetchCurrentSnapshotMetadata(
 }
 
 /**
- * A server whose seal does not encrypt the checksums cuts the snapshot off, with status 200 (OpenBao 2.7.2).
- * @throws QuorateError `preflight-failed` if that is why the snapshot is not whole, otherwise `server-response`.
+ * Diagnoses an incomplete snapshot. A server whose seal cannot encrypt the checksums truncates the snapshot but still
+ * returns 200 (OpenBao 2.7.2).
+ * @throws QuorateError `preflight-failed` if the seal is the cause, otherwise `server-response`.
  */
 async function explainCutOff(session: PeerSession, error: unknown): Promise<never> {
   if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;

@@ -12,12 +12,12 @@ export const rosterMatchesSnapshot = (roster: Roster, keys: Keys): boolean =>
   roster.seal === kindOfShares(keys) &&
   hasSameThresholdAndShareCount({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
 
-/** What is known about a snapshot's shares, the most reliable source first. */
+/** Evidence about a snapshot's shares, from the most to the least reliable. */
 export interface SnapshotRosterSearchCriteria {
-  /** The roster or the generation that the user named. */
+  /** The roster or generation that the user specified. */
   readonly named?: Roster | undefined;
   readonly generation?: number | undefined;
-  /** The snapshot has the keys that the running cluster has. */
+  /** True if the snapshot has the same keys as the running cluster. */
   readonly hasCurrentKeys?: boolean | undefined;
   readonly fromManifest?: Roster | undefined;
   /** A roster that was probably out of date when the snapshot was saved. It is never assumed. */
@@ -27,8 +27,8 @@ export interface SnapshotRosterSearchCriteria {
 }
 
 /**
- * Returns the roster of the snapshot's shares; undefined if no roster is known at all.
- * @throws QuorateError `roster-invalid` if no generation fits, or several do.
+ * Returns the roster of the snapshot's shares, or undefined if no roster is known.
+ * @throws QuorateError `roster-invalid` unless exactly one generation matches.
  */
 export function findSnapshotRoster(
   snapshot: Keys & Pick<SnapshotMetadata, 'taken'>,
@@ -44,13 +44,16 @@ export function findSnapshotRoster(
   const candidates = listGenerations(current, snapshot);
   const currentFit = candidates.find((one) => one.generation === current.generation);
   if (generation === undefined && hasCurrentKeys === true && currentFit !== undefined) return currentFit;
-  // The current roster has the later proofs of the same shares.
+  // For the same shares, prefer the current roster, which has more recent proofs.
   if (saved !== undefined)
     return currentFit !== undefined && rostersHaveCommonShare(saved, current) ? currentFit : saved;
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
-    throw createRosterMismatchError(snapshot, `the roster has no matching share generation ${generation}`);
+    throw createRosterMismatchError(
+      snapshot,
+      `the roster has no share generation ${generation} with that threshold and count`,
+    );
   }
   const plausible = candidates.filter((one) => doubted === undefined || !rostersHaveCommonShare(one, doubted));
   const [newest] = plausible;
@@ -75,7 +78,7 @@ export function findSnapshotRoster(
   });
 }
 
-/** Lists the generations that have the snapshot's number of shares, the newest first. */
+/** Lists the generations that match the snapshot's share count, newest first. */
 function listGenerations(current: Roster, keys: Keys): readonly Roster[] {
   // A seal migration changes the kind of the shares, but not their generation.
   const same = { ...current, seal: kindOfShares(keys) };

@@ -7,8 +7,8 @@ import { requireActivePeer } from '../cluster/active-node.ts';
 import type { ThresholdAndShareCount } from './inspect.ts';
 
 /**
- * Returns the number of throwaway shares, which is also their threshold. It differs from the snapshot's number, because
- * a sealed peer tells no more about its seal than how many shares it wants.
+ * Returns the number of temporary shares, which is also their threshold. It differs from the snapshot's, because the
+ * share count is the only way to tell the two seals apart on a sealed peer.
  */
 export const chooseTemporaryInitShareCount = (snapshot: ThresholdAndShareCount | undefined): number =>
   snapshot?.shares === 1 ? 2 : 1;
@@ -21,8 +21,8 @@ export interface TemporaryInitKeys {
 }
 
 /**
- * The keys of a cluster that exists for some seconds, because only an unsealed server restores a snapshot. They live in
- * memory alone, and open nothing once the snapshot is applied.
+ * Initialises a short-lived cluster, because only an unsealed server can restore a snapshot. Its keys exist only in
+ * memory, and are invalid once the snapshot is applied.
  */
 export class TemporaryInitForRestore {
   held: TemporaryInitKeys | undefined;

@@ -5,7 +5,6 @@ import { toFileError } from '../../core/files/file-errors.ts';
 import { compareVersions, type ServerProduct } from '../../vault/cluster/server-product.ts';
 import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
 
-/** How many shares exist, and how many of them are needed. */
 export interface ThresholdAndShareCount {
   readonly shares: number;
   readonly threshold: number;
@@ -17,32 +16,34 @@ export const formatThresholdAndShareCount = ({ shares, threshold }: ThresholdAnd
 export const hasSameThresholdAndShareCount = (one: ThresholdAndShareCount, other: ThresholdAndShareCount): boolean =>
   one.shares === other.shares && one.threshold === other.threshold;
 
-/** What a snapshot tells without any key. */
+/** The information that can be read from a snapshot without any key. */
 export interface SnapshotMetadata extends SnapshotArchiveMetadata {
   /** `sha256:` and the hash of the whole file. */
   readonly digest: string;
   /** In bytes. */
   readonly size: number;
   readonly entries: number;
-  /** The server that wrote it, judged by the names of its entries. */
+  /** The product that wrote the snapshot, inferred from its entry names. */
   readonly flavour: ServerProduct;
   /** The latest version that ever ran on the cluster. */
   readonly version: string | undefined;
   /** `shamir`, or the type of the auto-unseal seal. */
   readonly seal: string;
-  /** Of the unseal shares, or with auto-unseal of the recovery shares. Both are 0 where there are none. */
+  /**
+   * The threshold and count of the unseal shares or, with auto-unseal, the recovery shares. Both are 0 if none exist.
+   */
   readonly quorum: ThresholdAndShareCount;
-  /** Equal in two snapshots only if the same shares belong to both. It also changes with a new root key. */
+  /** Equal in two snapshots only if both have the same shares. A new root key also changes it. */
   readonly keyId: string;
-  /** Two snapshots that have one of these in common are of the same cluster. */
+  /** Fingerprints of write-once entries. Two snapshots that share one are from the same cluster. */
   readonly lineage: readonly string[];
-  /** OpenBao's namespaces with their own seal, whose entries the cluster's shares do not decrypt. */
+  /** The number of OpenBao namespaces with their own seal, whose entries the cluster's shares do not decrypt. */
   readonly sealableNamespaces: number;
 }
 
 const SEAL_CONFIG = 'core/seal-config';
 const RECOVERY_CONFIG = 'core/recovery-config';
-/** The root key, encrypted with the key that the unseal shares make up. */
+/** The root key, encrypted with the unseal key. */
 const STORED_KEYS = 'core/hsm/barrier-unseal-keys';
 const RECOVERY_KEY = 'core/recovery-key';
 /** Written once, at initialisation, so that their ciphertexts outlast restarts, rotations and restores. */
@@ -72,9 +73,9 @@ export async function* readFileChunks(path: string): AsyncGenerator<Uint8Array> 
 }
 
 /**
- * Reads a snapshot to its end, in constant memory, and verifies its checksums.
- * @param name for messages.
- * @throws QuorateError `snapshot-invalid`; whatever `chunks` throws.
+ * Reads a whole snapshot in constant memory, and verifies its checksums.
+ * @param name the snapshot's name in error messages.
+ * @throws QuorateError `snapshot-invalid`; the errors of `chunks`.
  */
 export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: string): Promise<SnapshotMetadata> {
   const hash = createHash('sha256');

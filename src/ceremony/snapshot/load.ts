@@ -11,7 +11,7 @@ export interface SnapshotFile extends SnapshotMetadata {
 }
 
 /**
- * Reads a snapshot to its end, and compares it with its manifest, where it has one.
+ * Reads a whole snapshot, and compares it with its manifest if it has one.
  * @throws QuorateError `snapshot-invalid`, `file-missing`, `file-invalid`.
  */
 export async function loadSnapshot(path: string): Promise<SnapshotFile> {

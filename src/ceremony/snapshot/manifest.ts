@@ -7,7 +7,7 @@ import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../roster/schem
 import { rosterMatchesSnapshot } from './find-custodian-roster.ts';
 import type { SnapshotMetadata } from './inspect.ts';
 
-/** A manifest's name is the snapshot's, followed by this. */
+/** Appended to a snapshot's file name to form its manifest's name. */
 export const MANIFEST_SUFFIX = '.manifest.yaml';
 
 const digest = v.pipe(
@@ -44,7 +44,7 @@ export type SnapshotManifest = v.InferOutput<typeof manifestSchema>;
 
 interface Origin {
   readonly cluster: Pick<CeremonyCluster, 'name' | 'peers'>;
-  /** Of the active node. */
+  /** The active node's seal status. */
   readonly seal: SealStatus;
   readonly roster: Roster | undefined;
 }
@@ -73,7 +73,10 @@ export function createSnapshotManifest(facts: SnapshotMetadata, { cluster, seal,
 export const renderSnapshotManifest = (manifest: SnapshotManifest): string =>
   renderYaml(manifest, { comment: 'Describes the snapshot beside it. Nothing here is secret. Keep both together.' });
 
-/** Returns undefined where the snapshot has no manifest. @throws QuorateError `document-invalid`, `file-invalid`. */
+/**
+ * Reads a snapshot's manifest, or returns undefined if it has none.
+ * @throws QuorateError `document-invalid`, `file-invalid`.
+ */
 export async function readSnapshotManifest(snapshotPath: string): Promise<SnapshotManifest | undefined> {
   const file = `${snapshotPath}${MANIFEST_SUFFIX}`;
   const text = await ignoreMissingFile(readTextFile(file));

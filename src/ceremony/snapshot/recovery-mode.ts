@@ -36,12 +36,12 @@ export interface SnapshotRecoveryModeOptions {
   readonly flavour: ServerProduct;
   readonly seal?: TemporaryServerSealConfig | undefined;
   readonly set: ShareSet;
-  /** Takes the shares, which the caller wipes. */
+  /** Receives the collected shares. The caller wipes them. */
   readonly held: InMemoryShares;
 }
 
 /**
- * Opens a snapshot with its shares on a temporary server, records that, and calls `use` with a recovery token.
+ * Unseals a snapshot on a temporary server, records that, and calls `use` with a recovery token's session.
  * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`, `server-error`.
  */
 export async function withSnapshotOnTemporaryServer<T>(
@@ -112,7 +112,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
       const answer = parseShareResponse(peer.name, reply);
       if (answer.kind === 'counted') continue;
       if (answer.kind === 'complete') return decodeRootToken(answer.made.encoded ?? '', otp, 'recovery');
-      // Only a failed decryption is the shares' fault. Any later failure is reported in the same words otherwise.
+      // Blame the shares only for a failed decryption: the server reports later failures with similar text.
       const said = reply.errors.join('; ');
       if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
         throw new QuorateError('shares-wrong', 'the shares do not decrypt the snapshot', {
@@ -147,7 +147,7 @@ async function recordOpened(
   run.people.say(`  ${finding}`);
 }
 
-/** The code of the finding that this machine can open a snapshot. */
+/** Code of the preflight check that this machine can run a temporary server. */
 export const TEMPORARY_SERVER_CHECK_CODE = 'temporary-server';
 
 export async function checkCanStartTemporaryServer(
@@ -168,7 +168,7 @@ export async function checkCanStartTemporaryServer(
     await run.temporaryServers.findProgram(flavour);
     return passedCheck(
       TEMPORARY_SERVER_CHECK_CODE,
-      `${SERVER_PRODUCT_NAMES[flavour]} is installed, so the snapshot can be opened here`,
+      `${SERVER_PRODUCT_NAMES[flavour]} is installed, so the snapshot can be unsealed on a temporary server here`,
     );
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;

@@ -36,7 +36,7 @@ export interface SavedSnapshot {
 
 /**
  * Saves a snapshot of the active node, with its manifest, under a new name in `folder`. A file with that name is always
- * whole: it is downloaded under another name, and read back first.
+ * complete: it is first downloaded under a temporary name and verified.
  * @throws QuorateError `server-unsupported`, `not-ready`, and as `downloadSnapshot`.
  */
 export async function saveSnapshot(source: Source, folder: string): Promise<SavedSnapshot> {
@@ -86,7 +86,10 @@ function chooseName(folder: string, { cluster, taken }: SnapshotManifest): strin
   }
 }
 
-/** A machine that runs the backup often keeps its copy of the roster through a rotation. A drill settles the doubt. */
+/**
+ * Reports whether the cluster's keys changed while the roster did not: a backup machine often keeps a stale roster
+ * after a rotation. A drill clears the flag.
+ */
 function isRosterInDoubt(
   { roster, 'key-id': keyId }: SnapshotManifest,
   previous: SnapshotManifest | undefined,
@@ -98,7 +101,7 @@ function isRosterInDoubt(
   return isUnchanged && (previous['roster-in-doubt'] === true || previous['key-id'] !== keyId);
 }
 
-/** Lists the snapshots that `saveSnapshot` has put into `folder` for the same cluster as `like`, the newest first. */
+/** Lists the snapshots that `saveSnapshot` wrote to `folder` for the same cluster as `like`, newest first. */
 async function listSaved(folder: string, like: SnapshotManifest): Promise<readonly SavedSnapshot[]> {
   const saved: SavedSnapshot[] = [];
   for (const name of await readdir(folder)) {
@@ -110,7 +113,7 @@ async function listSaved(folder: string, like: SnapshotManifest): Promise<readon
       rethrowUnexpected(error);
       return undefined;
     });
-    // A cluster that was initialised again under its old name must not push the old cluster's snapshots out.
+    // Compare IDs too, so that a cluster reinitialised under the same name does not prune its predecessor's snapshots.
     if (manifest?.cluster === like.cluster && manifest['cluster-id'] === like['cluster-id']) {
       saved.push({ path, manifest });
     }
@@ -135,7 +138,7 @@ export async function pruneSnapshots(folder: string, latest: SavedSnapshot, keep
   return expired;
 }
 
-/** Removes what a killed save has left. */
+/** Removes the partial files left by killed saves. */
 async function removeStalePartials(folder: string): Promise<void> {
   const names = await readdir(folder).catch((error: unknown) => {
     throw toFileError(folder, error);

@@ -17,7 +17,7 @@ const NAME = 'the temporary server';
 const WITHOUT_AUTOPILOT = { VAULT_RAFT_AUTOPILOT_DISABLE: 'true' };
 
 interface TemporaryServerContext extends Pick<ExternalPrograms, 'findServer'> {
-  /** The source of the variables that a seal asks for. */
+  /** The environment from which the seal's variables are taken. */
   readonly env: Environment;
   readonly signal: AbortSignal;
 }

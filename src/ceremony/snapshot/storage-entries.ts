@@ -6,7 +6,7 @@ export interface StorageEntry {
   readonly value: Uint8Array;
 }
 
-/** Far above Raft's `max_entry_size`, which is 1 MiB by default. It bounds the memory that a damaged length can claim. */
+/** Limits the memory that a corrupt length can claim. Far above Raft's `max_entry_size`, which is 1 MiB by default. */
 export const MAX_STORAGE_ENTRY_BYTES = 256 << 20;
 const MAX_LENGTH_BYTES = 5;
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -14,7 +14,7 @@ const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 /** Splits the `state.bin` of a Raft snapshot: protobuf messages {1: key, 2: value}, each after its length as a varint. */
 export class StorageEntryParser {
   #parts: Uint8Array[] = [];
-  /** The current message's length, and how much of it has been read. */
+  /** The current message's length, the size of its varint so far, and the number of bytes still to read. */
   #length = 0;
   #lengthBytes = 0;
   #missing = 0;
@@ -24,7 +24,10 @@ export class StorageEntryParser {
     return this.#lengthBytes === 0;
   }
 
-  /** Yields the entries that `chunk` completes. @throws MalformedMessage */
+  /**
+   * Yields the entries that `chunk` completes.
+   * @throws MalformedProtobufError
+   */
   *push(chunk: Uint8Array): Generator<StorageEntry> {
     for (let at = 0; at < chunk.length;) {
       if (this.#missing === 0) {

@@ -5,18 +5,18 @@ import type { Peer } from '../../vault/cluster/peer.ts';
 export interface TemporaryServerSealConfig {
   /** A file with the seal's stanzas, which the server reads itself. */
   readonly configFile: string;
-  /** The names of the variables that are passed on to the server. It gets no others. */
+  /** The names of the environment variables to pass to the server. It receives no others. */
   readonly variables: readonly string[];
 }
 
-/** An empty Raft server on this machine's loopback interface, with a Shamir seal. It ends when this process does. */
+/** An empty Raft server on this machine's loopback interface, with a Shamir seal. It exits when this process does. */
 export interface TemporaryServer {
   readonly peer: Peer;
-  /** @throws QuorateError `program-failed` with the end of its log, if it has exited. */
+  /** @throws QuorateError `program-failed`, with the end of the server's log, if the server has exited. */
   assertRunning(): Promise<void>;
   /** @throws QuorateError `program-failed`. */
   restartInRecoveryMode(): Promise<void>;
-  /** Stops it, and deletes its data. */
+  /** Stops the server and deletes its data. */
   remove(): Promise<void>;
 }
 
@@ -24,7 +24,8 @@ export interface TemporaryServers {
   /** Returns the path of the server's program. @throws QuorateError `program-missing`. */
   findProgram(flavour: ServerProduct): Promise<string>;
   /**
-   * @param seal the seal that the server gets in recovery mode, and only there.
+   * Starts a temporary server.
+   * @param seal the seal configuration, used only in recovery mode.
    * @throws QuorateError `program-missing`, `program-failed`; `usage` for a variable that is not set.
    */
   start(flavour: ServerProduct, seal?: TemporaryServerSealConfig): Promise<TemporaryServer>;

@@ -6,15 +6,17 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readFileChunks } from './inspect.ts';
 
-/** Restores a snapshot that the server's current seal cannot verify. */
+/** The endpoint that restores a snapshot even if the server's current seal cannot verify it. */
 export const FORCE_RESTORE_API_PATH = endpointPath('forceRestoreSnapshot');
 
-/** The default `http_read_timeout` of both servers is 30 s. A client that is cut off may not get to read why. */
+/**
+ * Just under the default `http_read_timeout` of 30 s (OpenBao and Vault). A disconnected client may not see the reason.
+ */
 const NEAR_READ_TIMEOUT_MS = 25_000;
 
 /**
- * Sends a snapshot to be restored. The server answers when it begins to apply it.
- * @throws QuorateError `record-invalid` if the file no longer has the digest; as `Session.upload`.
+ * Uploads a snapshot for restoring. The server responds when it begins to apply it.
+ * @throws QuorateError `record-invalid` if the file no longer has the digest; as `PeerSession.upload`.
  */
 export async function uploadSnapshot(
   { signal }: Pick<CeremonyContext, 'signal'>,
@@ -32,9 +34,9 @@ export async function uploadSnapshot(
   });
 }
 
-/** Whether the listener's `http_read_timeout` ended an upload that failed after `elapsedMs`. */
+/** Reports whether the listener's `http_read_timeout` ended an upload that failed after `elapsedMs`. */
 export function didUploadTimeOut({ code, message }: QuorateError, elapsedMs: number): boolean {
-  // As OpenBao 2.7.2 and HashiCorp Vault 1.14.0 say it; where the connection breaks first, nobody reads that.
+  // The error texts of OpenBao 2.7.2 and HashiCorp Vault 1.14.0. They are lost if the connection breaks first.
   if (/i\/o timeout|failed to read request body/.test(message)) return true;
   return code === 'server-unreachable' && elapsedMs > NEAR_READ_TIMEOUT_MS;
 }

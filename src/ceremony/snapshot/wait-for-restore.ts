@@ -7,21 +7,24 @@ import type { TemporaryInitKeys } from './init-before-restore.ts';
 
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
-/** It stops answering at once when it begins (OpenBao 2.7.2, HashiCorp Vault 1.14.0); this long, and it never will. */
+/**
+ * A server stops responding as soon as it begins a restore (OpenBao 2.7.2, HashiCorp Vault 1.14.0). If it has not begun
+ * by then, it never will.
+ */
 const RESTORE_START_TIMEOUT_MS = 20_000;
-/** A server that is busy with a large snapshot answers nobody, as one that is down. */
+/** A server that is applying a large snapshot is unresponsive, just like one that is down. */
 const UNRESPONSIVE_WARNING_MS = 60_000;
-/** What opens itself may be sealed for some seconds in between. */
+/** An auto-unseal server may be sealed for a few seconds during a restore. */
 const AUTO_UNSEAL_TIMEOUT_MS = 60_000;
 
 /**
- * Waits until a peer has become what the snapshot says: the server answers the upload when it begins (204), and one that
- * is killed before its end keeps the throwaway seal. It seals itself when it is done, and when it failed (OpenBao 2.7.2,
- * HashiCorp Vault 1.14.0); the throwaway shares, which open nothing any more in the first case, tell the two apart. Where
- * it opens itself, its cluster id does.
- * @param assertRunning for a server that nobody would start again.
- * @returns false when the peer is still the throwaway one, unsealed.
- * @throws QuorateError `not-ready` when it stays sealed though it should open itself, or has lost its data.
+ * Waits until a peer has applied the snapshot. The server answers the upload (204) when it begins, and keeps the
+ * temporary seal if it is killed before finishing. It seals itself on both success and failure (OpenBao 2.7.2,
+ * HashiCorp Vault 1.14.0), so this tries the temporary shares, which work only after a failure. With auto-unseal, it
+ * compares cluster IDs instead.
+ * @param assertRunning throws if the server has exited; for a server that no operator would restart.
+ * @returns false if the peer is unsealed and still has the temporary data.
+ * @throws QuorateError `not-ready` if the peer fails to auto-unseal, or has lost its data.
  */
 export async function waitForSnapshotApplied(
   run: Pick<CeremonyContext, 'signal' | 'people'>,
@@ -58,7 +61,7 @@ export async function waitForSnapshotApplied(
       if (held.shares.length === 0) {
         if (lasted > AUTO_UNSEAL_TIMEOUT_MS) throw staysSealed(peer);
       } else if (seal.shares !== held.shares.length) {
-        // Restarted since, under the old seal.
+        // The peer has been restarted since, and has the snapshot's seal.
         return true;
       } else {
         const opened = await opens(run, peer, held);
@@ -69,7 +72,7 @@ export async function waitForSnapshotApplied(
   }
 }
 
-/** A deadlocked Vault cannot be told from a busy one by its API (docs/server-behaviour.md, L13). */
+/** The API cannot distinguish a deadlocked Vault from a busy one (docs/server-behaviour.md, L13). */
 export function describeUnresponsivePeer({ name }: Peer): string {
   return (
     `${name} is not responding. A large snapshot takes time, so check its log. If the last step there is ` +
@@ -88,7 +91,7 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
   return seal.clusterId === throwaway ? 'throwaway' : 'another cluster';
 }
 
-/** Whether the throwaway shares still open it; undefined when it did not say. */
+/** Reports whether the temporary shares still unseal the peer, or undefined if its response is inconclusive. */
 async function opens(
   run: Pick<CeremonyContext, 'signal'>,
   peer: Peer,
@@ -98,7 +101,7 @@ async function opens(
     let sealed = true;
     for (const share of shares) ({ sealed } = await peer.unseal(share, { signal: run.signal }));
     if (!sealed) return true;
-    // It was restarted in this moment, and counts the share for the old seal.
+    // The peer has just restarted and counted the share towards the snapshot's seal, so reset its progress.
     await peer.resetUnseal({ signal: run.signal });
     return undefined;
   } catch (error) {

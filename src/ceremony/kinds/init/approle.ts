@@ -3,25 +3,26 @@ import { ignoreMissingFile, readSecretFile, replaceFile, writeNewFile } from '..
 import type { Secret } from '../../../core/secret.ts';
 import type { VaultRequestOptions, PeerSession } from '../../../vault/cluster/peer.ts';
 
-/** Minutes are enough to start and cancel two operations. */
+/** Token TTL of the ceremony credentials. Starting and cancelling two operations takes only minutes. */
 export const CEREMONY_TOKEN_TTL = '15m';
 
-/** What an AppRole role of ceremonies is like. */
+/** Returns the settings of an AppRole role for ceremonies. */
 export function buildAppRoleSettings(policies: readonly string[]): Readonly<Record<string, unknown>> {
   return { token_policies: policies, token_ttl: CEREMONY_TOKEN_TTL, token_max_ttl: '1h' };
 }
 
 interface SecretIdOptions extends Pick<VaultRequestOptions, 'signal'> {
-  /** Nobody else can have a secret id of the role: those on the server are left from an interruption, and go. */
+  /** Destroys the role's existing secret IDs before creating one: they can only be left over from an interruption. */
   readonly onlyOne: boolean;
-  /** What is in the file is known to be this role's: where the cluster refuses it, a new one takes its place. */
+  /** Replaces the file's secret ID if the cluster rejects it. Set only if the file is known to belong to this role. */
   readonly renew?: boolean;
 }
 
 /**
- * Has a secret id of `role` (`auth/MOUNT/role/NAME`) in `file`, which only its owner can read. One that is there stays.
- * @returns the role's id, which is no secret.
- * @throws QuorateError `file-exists` when the cluster does not know what is in the file; `server-response`.
+ * Ensures that `file`, readable only by its owner, holds a secret ID of `role` (`auth/MOUNT/role/NAME`). Keeps an
+ * existing valid secret ID.
+ * @returns the role ID, which is not secret.
+ * @throws QuorateError `file-exists` if the cluster does not recognise the file's secret ID; `server-response`.
  */
 export async function ensureSecretIdFile(
   session: PeerSession,
@@ -31,7 +32,7 @@ export async function ensureSecretIdFile(
 ): Promise<string> {
   const call = { signal };
   const there = await ignoreMissingFile(readSecretFile(file));
-  // A kill between its creation and its write leaves the file empty.
+  // The file is empty if the process was killed between creating and writing it.
   if (there !== undefined && there.length > 0) {
     if (!(await isSecretIdValid(session, role, there, call))) {
       if (!renew) throw staleSecretIdError(file);
@@ -74,7 +75,7 @@ async function isSecretIdValid(
   }
 }
 
-/** A file from another cluster, or one that an interruption cut short, would be a login that fails when it is needed. */
+/** Returns the error for a secret ID file that is truncated or from another cluster, and would fail at login. */
 function staleSecretIdError(file: string): QuorateError {
   return new QuorateError(
     'file-exists',

@@ -12,8 +12,8 @@ const name = v.pipe(
 const policies = v.pipe(v.array(name), v.minLength(1));
 
 /**
- * The login that remains when the last root token is gone. The auth method and the policies themselves are made by
- * `first-writes`, where reviewers see them; quorate makes the login, because only that involves a secret.
+ * Schema of the ceremony credentials, which remain after the root token is revoked. `first-writes` creates the auth
+ * method and policies, where reviewers see them; quorate creates the role or user, because that involves a secret.
  */
 export const ceremonyAuthSchema = v.variant('method', [
   v.strictObject({
@@ -21,7 +21,7 @@ export const ceremonyAuthSchema = v.variant('method', [
     'mount': v.optional(name, 'approle'),
     'role': name,
     policies,
-    /** Created exclusively, mode 0600, with the secret id in it. Relative to the script. */
+    /** File for the secret ID, relative to the script. Created exclusively with mode 0600. */
     'secret-id-file': v.pipe(v.string(), v.minLength(1)),
   }),
   v.strictObject({
@@ -34,12 +34,12 @@ export const ceremonyAuthSchema = v.variant('method', [
 
 export type CeremonyAuthConfig = v.InferOutput<typeof ceremonyAuthSchema>;
 
-/** Names the AppRole, in the ceremony's folder; not a secret, and needed beside the secret id to log in. */
+/** File in the ceremony folder that holds the AppRole role ID. Not secret, but required to log in. */
 export const ROLE_ID_FILE = 'ceremony-login.role-id';
 
 /**
- * The login that remains after an init, as `auth` in quorate.yaml says it.
- * @param folder the ceremony's.
+ * Returns the `auth` settings of quorate.yaml for the ceremony credentials that an init created.
+ * @param folder the ceremony folder.
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
 export async function buildCeremonyAuthSettings(

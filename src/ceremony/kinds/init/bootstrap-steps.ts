@@ -24,7 +24,7 @@ import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 
 const ROOT_TOKENS = 'root-tokens';
 
-/** The writes that reviewers approved, and the login that remains. */
+/** Applies the reviewed writes and creates the ceremony credentials. */
 export function configureNewClusterStep(
   script: InitScript,
   root: RootTokenSession,
@@ -41,7 +41,7 @@ export function configureNewClusterStep(
     id: 'writes',
     title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
     who: 'administrator',
-    // Each write is compared with the server before it is made, so that doing this step again is safe.
+    // Each write is first compared with the server, so repeating this step is safe.
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
@@ -52,7 +52,7 @@ export function configureNewClusterStep(
   };
 }
 
-/** An audit device takes entries: one that the server lists and can hash with. */
+/** Verifies that the server lists an audit device and can compute a hash with it. */
 export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession): CeremonyStep {
   return {
     id: 'audit',
@@ -84,7 +84,7 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
   };
 }
 
-/** A login that is not root can start a rotation and a root generation: the way back in. */
+/** Verifies break-glass access: the non-root ceremony credentials can start a rotation and a root generation. */
 export function verifyBreakGlassStep(
   script: InitScript,
   root: RootTokenSession,
@@ -104,7 +104,7 @@ export function verifyBreakGlassStep(
           {
             hint:
               'Revoking the root token without other credentials that can start a key rotation would lock you out. ' +
-              'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
+              'Run `quorate ceremony new init` to generate a script with the `ceremony-login` setting. The encrypted root token is in issued/.',
           },
         );
       }
@@ -120,7 +120,7 @@ export function verifyBreakGlassStep(
   };
 }
 
-/** The root token goes, and that it is gone is proved. */
+/** Revokes the root token and verifies the revocation. */
 export function revokeRootTokenStep(
   script: InitScript,
   root: RootTokenSession,
@@ -161,7 +161,7 @@ async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<voi
   root.close();
 }
 
-/** A root token that somebody else made lives on when this ceremony's own is gone. */
+/** Checks for other root tokens, which stay valid after this ceremony's root token is revoked. */
 async function countRoots(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
@@ -196,7 +196,7 @@ function isRootTokenRevoked(run: CeremonyContext): boolean {
   return run.events.some(({ event }) => event === 'token.revoked');
 }
 
-/** Counted, with none left, or not to be counted by this login. */
+/** Reports whether the last count found no root tokens, or the ceremony token was not permitted to count them. */
 function areRootTokensCounted(run: CeremonyContext): boolean {
   const last = findRecordedChecks(run.events, ROOT_TOKENS).at(-1);
   return last !== undefined && (last.facts?.['left'] ?? 0) === 0;

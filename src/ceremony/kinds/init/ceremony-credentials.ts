@@ -12,7 +12,7 @@ import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-method-schema.ts';
 
-/** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
+/** Caches the userpass password of the ceremony credentials from its first entry until it is no longer needed. */
 export class CachedCeremonyPassword {
   #password: Secret | undefined;
 
@@ -25,7 +25,7 @@ export class CachedCeremonyPassword {
     this.#password = password.clone();
   }
 
-  /** A copy, which the caller wipes. */
+  /** Returns a copy of the password, prompting if necessary. The caller wipes the copy. */
   async get(run: Pick<CeremonyContext, 'people'>, username: string): Promise<Secret> {
     this.#password ??= await run.people.password(`Password of the ceremony user ${username}`);
     return this.#password.clone();
@@ -38,9 +38,9 @@ export class CachedCeremonyPassword {
 }
 
 /**
- * Makes the login that remains: an AppRole role with a secret id in a 0600 file, or a user with a new password.
- * Done again after an interruption it makes no second secret id while the first one's file is there.
- * @throws QuorateError `no-way-back` when the server does not make it, `file-exists` for a secret id of another cluster.
+ * Creates the ceremony credentials: an AppRole role with a secret ID in a 0600 file, or a user with a new password. If
+ * repeated after an interruption, creates no second secret ID while the file exists.
+ * @throws QuorateError `no-way-back` if the server refuses, `file-exists` for another cluster's secret ID.
  */
 export async function createCeremonyCredentials(
   run: CeremonyContext,
@@ -54,12 +54,15 @@ export async function createCeremonyCredentials(
   } catch (error) {
     if (!isQuorateError(error, 'server-error')) throw error;
     throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
-      hint: `Check that first-writes in the ceremony script enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
+      hint: `Check that the \`first-writes\` list in the ceremony script enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
     });
   }
 }
 
-/** A session of the ceremony login on the active peer. The caller revokes it. @throws `no-way-back` when it cannot log in. */
+/**
+ * Logs in on the active node with the ceremony credentials. The caller revokes the token.
+ * @throws `no-way-back` if the login fails.
+ */
 export async function logInWithCeremonyCredentials(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
@@ -70,7 +73,7 @@ export async function logInWithCeremonyCredentials(
     try {
       return await loginOnce(run, login, known);
     } catch (error) {
-      // A refusal forgets the password, so that the next attempt asks for it.
+      // A rejected login clears the cached password, so the next attempt prompts again.
       const isMistyped = isTyped && !known.isKnown() && isQuorateError(error, 'no-way-back');
       if (!isMistyped || attempt === MAX_PASSWORD_ATTEMPTS) throw error;
       run.people.say(`  ${error.message}`);
@@ -89,7 +92,7 @@ async function loginOnce(
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       known.forget();
       return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
-        hint: 'Check that first-writes in the ceremony script enables the auth method. The root token was not revoked.',
+        hint: 'Check that the `first-writes` list in the ceremony script enables the auth method. The root token was not revoked.',
       });
     });
     const root = policies.includes('root');

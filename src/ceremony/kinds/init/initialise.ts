@@ -11,12 +11,15 @@ import { pollUntil } from '../../../core/retry.ts';
 
 const REPLY_FILE = 'init-reply.json';
 const SHARES_COMPROMISED_HINT = 'Treat all shares of this init as compromised: wipe the storage and start over.';
-/** Milliseconds. The shares come once: whoever gives up on a slow server loses them. */
+/** Long, because the shares are returned only once: timing out on a slow server loses them. */
 export const INIT_TIMEOUT_MS = 300_000;
 const INIT_VISIBLE_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 300;
 
-/** Where the share of a custodian lies in the ceremony's folder: an OpenPGP message, or in a lab's init the share. */
+/**
+ * Returns the path of a custodian's share, relative to the ceremony folder. The file is an OpenPGP message, or
+ * plaintext with `insecure-plain-shares`.
+ */
 export function getIssuedSharePath(script: InitScript, name: string): string {
   return join('issued', `${slugifyPersonName(name)}.${script['insecure-plain-shares'] ? 'share' : 'pgp'}`);
 }
@@ -25,14 +28,15 @@ function rootTokenFile(script: InitScript): string {
   return join('issued', script['insecure-plain-shares'] ? 'root-token' : 'root-token.pgp');
 }
 
-/** The root token as the server sent it: an OpenPGP message, or in a lab's init the token. */
+/** Reads the root token as the server sent it: an OpenPGP message, or plaintext with `insecure-plain-shares`. */
 export async function readRootToken(script: InitScript, run: Pick<CeremonyContext, 'folder'>): Promise<Uint8Array> {
   return readFileWithLimit(join(run.folder, rootTokenFile(script)));
 }
 
 /**
- * The one call whose reply exists only once. Its sink is on disk, exclusive and synced, before the call is made,
- * and the reply is in it before anybody looks at it. What it holds is encrypted to the custodians.
+ * Sends the init request, whose response cannot be fetched again. The response file is created exclusively and synced
+ * before the request, and the response is saved before the shares are used. The shares in it are encrypted to the
+ * custodians.
  */
 export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner): CeremonyStep {
   return {
@@ -70,7 +74,7 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner):
               : {}),
           };
       const sink = await createNewFile(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
-        // Left empty by an attempt whose call never left; `done` has seen that nothing is initialised.
+        // An earlier attempt left the file empty; `done` has confirmed that the peer is not initialised.
         if (isQuorateError(error, 'file-exists')) return reopenEmpty(join(run.folder, REPLY_FILE));
         throw error;
       });
@@ -101,7 +105,7 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner):
   };
 }
 
-/** One file a custodian, so that each can be handed over on its own. What is there already stays. */
+/** Writes one file per custodian, so that each can be handed over separately. Keeps existing files. */
 async function issueFiles(
   run: CeremonyContext,
   script: InitScript,
@@ -130,7 +134,7 @@ async function issueFiles(
       file: rootTokenFile(script),
       text: reply.rootToken,
     },
-    // A namespace comes without a root token.
+    // A namespace has no root token.
   ].filter(({ text }) => text !== '');
   const issued = files.map(({ text, ...one }) => ({
     ...one,
@@ -140,7 +144,7 @@ async function issueFiles(
   if (!plain || run.events.some(({ event }) => event === 'exception')) return;
   await run.record({
     event: 'exception',
-    expected: 'shares and root token leave the server encrypted to their holders',
+    expected: 'the server encrypts the shares and root token to their holders',
     happened: 'the shares and root token were issued in plaintext, and are stored in issued/',
     decision: 'the ceremony script sets insecure-plain-shares',
     by: 'the script',
@@ -150,7 +154,7 @@ async function issueFiles(
 function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: string } {
   try {
     const body = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
-    // Of a namespace: in an envelope, in hexadecimal.
+    // For a namespace, the shares are hex-encoded and nested under `data`.
     const { key_shares: inner } = (body['data'] ?? {}) as { key_shares?: unknown };
     if (Array.isArray(inner)) {
       return { shares: inner.map((hex) => Buffer.from(String(hex), 'hex').toString('base64')), rootToken: '' };
@@ -168,7 +172,7 @@ function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: 
   }
 }
 
-/** How to start over when the shares exist nowhere. A sealed namespace cannot be deleted in the usual way. */
+/** Explains how to start over after the shares are lost. A sealed namespace cannot be deleted in the usual way. */
 function formatStartOverHint(namespace = ''): string {
   if (namespace === '') {
     return (
@@ -193,7 +197,7 @@ function responseLostError({ name, namespace }: Peer, why = ''): QuorateError {
   );
 }
 
-/** Whether it is there after all: a namespace shows on a standby a moment later, and a call may still be on its way. */
+/** Polls briefly for the init to show: a namespace reaches a standby late, and the request may still be in flight. */
 function waitUntilInitialised(peer: Peer): Promise<boolean | undefined> {
   const look = (): Promise<boolean | undefined> =>
     peer.sealStatus().then(
@@ -207,8 +211,8 @@ function waitUntilInitialised(peer: Peer): Promise<boolean | undefined> {
 }
 
 /**
- * The error for an init that failed, by what the peer says afterwards. A server can refuse and be initialised all the
- * same: its first entry in a broken audit device comes after its keys are made (OpenBao 2.7.2).
+ * Returns the error for a failed init, based on the peer's state afterwards. A server can return an error and still be
+ * initialised: OpenBao 2.7.2 generates its keys before its first write to a broken audit device.
  */
 async function diagnoseFailedInit(peer: Peer, error: unknown): Promise<unknown> {
   if (!isQuorateError(error) || (error.code !== 'init-reply-lost' && error.code !== 'server-error')) return error;

@@ -12,7 +12,7 @@ const POLL_INTERVAL_MS = 1000;
 const SURVEY_TIMEOUT_MS = 10_000;
 
 interface JoinOutcome {
-  /** Every pod has data, or has been joined. */
+  /** True if every pod is initialised or has been joined. */
   readonly isComplete: boolean;
   readonly failures: readonly QuorateError[];
 }
@@ -48,8 +48,8 @@ export async function joinUninitialisedPodsToRaft(
 }
 
 /**
- * Runs `unseal`, and meanwhile joins empty pods as soon as one pod is active, as retry_join would.
- * @throws as `unseal`; where that ends in `not-ready` after a failed join, the join's error.
+ * Runs `unseal` and concurrently joins empty pods as soon as one pod is active, as retry_join would.
+ * @throws the errors of `unseal`; the join error instead if `unseal` throws `not-ready` after a failed join.
  */
 export async function unsealWhileJoiningPodsToRaft(run: CeremonyContext, unseal: () => Promise<void>): Promise<void> {
   const finished = new AbortController();

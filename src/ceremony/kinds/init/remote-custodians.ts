@@ -6,7 +6,7 @@ import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from
 import type { CeremonyAuthConfig } from './auth-method-schema.ts';
 import type { InitScript } from './script.ts';
 
-/** The effects of `remote-custodians` in an init script. */
+/** Returns the writes that `remote-custodians` adds to an init script. */
 
 export function buildCustodianTokenRoleRequests(script: InitScript): readonly ApiWrite[] {
   return script['remote-custodians'] === true
@@ -27,10 +27,10 @@ export function validateRemoteCustodians(script: InitScript): readonly string[] 
   }
   return buildCustodianTokenRoleRequests(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
-    .map(({ path }) => `first-writes: ${path} is also written by remote-custodians; remove one of the two`);
+    .map(({ path }) => `first-writes: the remote-custodians setting already writes ${path}; remove one of the two`);
 }
 
-/** Custodians who are remote for the init will probably be remote for later ceremonies too. */
+/** Warns if a remote init omits `remote-custodians`: the custodians will probably be remote in later ceremonies too. */
 export function warnIfCustodianTokenRoleMissing(
   script: InitScript,
   { remote }: PreflightContext,

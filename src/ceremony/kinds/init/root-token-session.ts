@@ -9,8 +9,8 @@ import { readRootToken } from './initialise.ts';
 import type { InitScript } from './script.ts';
 
 /**
- * The root token for one session: decrypted by the administrator when it is first needed, held until it is revoked.
- * After a resume it may be revoked already, which only the server can tell.
+ * Holds the initial root token from its first use, when the administrator decrypts it, until it is revoked. After a
+ * resume, only the server knows whether the token is still valid.
  */
 export class RootTokenSession {
   readonly #script: InitScript;
@@ -22,14 +22,14 @@ export class RootTokenSession {
     this.#script = script;
   }
 
-  /** The accessor, by which the record names the token; known after `session`. */
+  /** The token's accessor, which identifies it in the record. Set by `session`. */
   get accessor(): string {
     return this.#accessor;
   }
 
   /**
-   * A session with the root token on the active peer.
-   * @throws QuorateError `denied` when the token is gone: see `gone` for asking.
+   * Returns a session with the root token on the active node.
+   * @throws QuorateError `denied` if the token is revoked; use `gone` to check first.
    */
   async session(run: CeremonyContext): Promise<PeerSession> {
     if (this.#session !== undefined) return this.#session;
@@ -51,7 +51,7 @@ export class RootTokenSession {
     }
   }
 
-  /** Whether the server no longer knows the token. */
+  /** Reports whether the token has been revoked. */
   async gone(run: CeremonyContext): Promise<boolean> {
     if (this.#gone) return true;
     if (run.events.some((event) => event.event === 'token.revoked')) return true;
@@ -65,8 +65,8 @@ export class RootTokenSession {
   }
 
   /**
-   * Whether nothing is left to do with the token: it is gone, after another login had shown the way back in.
-   * @throws QuorateError `no-way-back` when it is gone and none has.
+   * Reports whether the token has been revoked, with break-glass access verified beforehand.
+   * @throws QuorateError `no-way-back` if the token is revoked and break-glass access was not verified.
    */
   async finished(run: CeremonyContext): Promise<boolean> {
     if (!(await this.gone(run))) return false;
@@ -82,7 +82,7 @@ export class RootTokenSession {
     );
   }
 
-  /** Forgets the token here, after it was revoked. */
+  /** Discards the token from memory after its revocation. */
   close(): void {
     this.#session?.close();
     this.#session = undefined;

@@ -3,7 +3,7 @@ import { apiWriteSchema } from '../../plan/apply-vault-api-writes.ts';
 import { COMMON_CEREMONY_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/ceremony-script-schema.ts';
 import { ceremonyAuthSchema } from './auth-method-schema.ts';
 
-/** The script of an init: who gets a share, what is written first, and which login remains. */
+/** Schema of an init script: the custodians, the initial writes and the ceremony credentials. */
 export const initScriptSchema = v.strictObject({
   'ceremony': v.literal('init'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
@@ -13,14 +13,14 @@ export const initScriptSchema = v.strictObject({
   'root-token': v.optional(v.strictObject({ pgp: pgpKeySchema })),
   'first-writes': v.optional(v.array(apiWriteSchema), []),
   'ceremony-login': v.optional(ceremonyAuthSchema),
-  /** Adds the token role that issues tickets to remote custodians, and lets the ceremony login use it. */
+  /** Adds the token role that issues tickets to remote custodians, and lets the ceremony credentials use it. */
   'remote-custodians': v.optional(v.boolean()),
-  /** For a lab: no keys; the shares and the root token lie in clear in files of mode 0600. */
+  /** For testing only: stores the shares and root token in plaintext, in files with mode 0600. */
   'insecure-plain-shares': v.optional(v.boolean(), false),
   'audit': v.optional(v.picklist(['required', 'none']), 'required'),
 });
 
 export type InitScript = v.InferOutput<typeof initScriptSchema>;
 
-/** The holder name under which the key for the root token is kept among a script's keys. */
+/** The holder name under which the root token's OpenPGP key is stored among a script's keys. */
 export const ROOT_TOKEN_HOLDER_NAME = 'root token';

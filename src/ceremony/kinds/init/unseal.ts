@@ -14,7 +14,7 @@ import { buildInitialRoster } from './write-custodian-roster.ts';
 import type { InitScript } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
-/** The shares that were issued open the cluster, on every peer. */
+/** Unseals every peer with the newly issued shares. */
 export function unsealNewClusterStep(script: InitScript): CeremonyStep {
   return {
     id: 'unseal',
@@ -26,7 +26,7 @@ export function unsealNewClusterStep(script: InitScript): CeremonyStep {
     async done(run) {
       const surveys = await fetchClusterStatus(run);
       if (!surveys.every(isPeerUnsealed)) return false;
-      // All open is not enough: a ceremony that stopped because they are of two clusters must stop again.
+      // Unsealed is not enough: a ceremony that stopped on mismatched cluster IDs must stop again.
       await assertSameClusterId(run, run.cluster.peers);
       return true;
     },
@@ -60,7 +60,7 @@ async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void
   if (behind.length > 0) throw stillSealed(behind);
 }
 
-/** A pod that restarts after the preflight must not be left out unnoticed. */
+/** Throws if a pod is not unsealed, so that a pod that restarted after the preflight is not silently skipped. */
 async function assertPodsOpen(run: CeremonyContext): Promise<void> {
   if (
     isFailedCheckOverridden(run, 'reachable') ||
@@ -71,7 +71,7 @@ async function assertPodsOpen(run: CeremonyContext): Promise<void> {
   if (closed.length > 0) throw stillSealed(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
 }
 
-/** Custodians are asked by name, and their issued files lie beside the record. */
+/** Returns a context whose share prompts name the custodians and their issued files in the record folder. */
 function withIssuedShares(run: CeremonyContext, script: InitScript): CeremonyContext {
   const holders = script.custodians.map(({ name }) => name);
   const issued = new Map(holders.map((name) => [name, join(run.folder, getIssuedSharePath(script, name))]));
@@ -80,7 +80,7 @@ function withIssuedShares(run: CeremonyContext, script: InitScript): CeremonyCon
   return overrideCeremonyContext(run, { people: { nextShare } });
 }
 
-/** In a lab's init the shares lie in clear beside the record: nobody needs to copy them. */
+/** Returns a context that reads plaintext shares from the record folder before prompting for any. */
 function withPlainShares(run: CeremonyContext, script: InitScript): CeremonyContext {
   const files = script.custodians.map(({ name }) => ({
     name,
@@ -94,7 +94,10 @@ function withPlainShares(run: CeremonyContext, script: InitScript): CeremonyCont
   return overrideCeremonyContext(run, { people: { nextShare } });
 }
 
-/** A peer that wants other numbers of shares cannot be of this cluster, and would only take in shares that are not its own. */
+/**
+ * Throws if a sealed peer reports a different share count or threshold. Such a peer belongs to another cluster and must
+ * not receive these shares.
+ */
 function assertShareCountsMatch(script: InitScript, surveys: readonly PeerStatus[]): void {
   const other = surveys.filter(
     ({ state, seal }) => state === 'sealed' && (seal?.shares !== script.shares || seal.threshold !== script.threshold),
@@ -104,7 +107,7 @@ function assertShareCountsMatch(script: InitScript, surveys: readonly PeerStatus
   const numbers = `${script.threshold} of ${script.shares}`;
   throw new QuorateError(
     'cluster-mismatch',
-    `${names} expects a different number of shares than the ${numbers} that this init created`,
+    `${names} expects a different number of shares: this ceremony issued ${numbers}`,
     { hint: formatSeparateInitHint(names) },
   );
 }
@@ -113,7 +116,9 @@ function formatSeparateInitHint(names: string): string {
   return `It was initialised separately: stop ${names}, wipe its storage, start it so that it joins, and resume.`;
 }
 
-/** The shares of this init open the peer that made them. One that they do not open was initialised by somebody else. */
+/**
+ * Throws if the new shares unsealed the first peer but were rejected by another: that peer was initialised separately.
+ */
 async function assertNoSeparateInit(run: CeremonyContext): Promise<void> {
   const surveys = await fetchClusterStatus(run);
   const [first] = surveys;
@@ -126,7 +131,7 @@ async function assertNoSeparateInit(run: CeremonyContext): Promise<void> {
   const names = apart.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError(
     'cluster-mismatch',
-    `the shares of this init unseal ${first.peer.name} (cluster ${first.seal?.clusterId ?? 'unknown'}) but not ${names}`,
+    `the newly issued shares unseal ${first.peer.name} (cluster ${first.seal?.clusterId ?? 'unknown'}) but not ${names}`,
     { hint: formatSeparateInitHint(names) },
   );
 }

@@ -11,11 +11,10 @@ import { requestKeyOperationStart } from '../../quorum/key-operation-responses.t
 import { formatCancelCommand } from '../../quorum/key-operation-client.ts';
 
 /**
- * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the
- * generation of a root token, by starting and cancelling both and reading back that nothing is under way.
- * On OpenBao there is no way back in without a token (2.7.2: attempt 403, legacy paths 405), so the last root token
- * must not go before this has been seen.
- * @throws QuorateError `no-way-back` when either cannot be started, `server-error` when one could not be cancelled.
+ * Verifies that the session can start a root key rotation (recovery key rotation with auto-unseal) and a root token
+ * generation, by starting and cancelling both and confirming that neither is still in progress. OpenBao allows neither
+ * without a token (2.7.2: attempt 403, legacy paths 405), so this must pass before the last root token is revoked.
+ * @throws QuorateError `no-way-back` if either cannot be started, `server-error` if either cannot be cancelled.
  */
 export async function verifyBreakGlassAccess(
   run: CeremonyContext,
@@ -27,7 +26,7 @@ export async function verifyBreakGlassAccess(
     what: recoverySeal ? 'a rotation of the recovery key' : 'a rotation of the root key',
     purpose,
     path: readPath('readRotationStatus', { operation: await session.peer.endpoint(purpose) }),
-    // Verification is asked for, so that even a rotation that ran to its end would change nothing.
+    // Require verification, so that even a rotation that reached its threshold would change nothing.
     body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
   });
   const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
@@ -46,7 +45,7 @@ export async function verifyBreakGlassAccess(
   }
 }
 
-/** Whether a ceremony's events show both ways back in, each started and cancelled. */
+/** Reports whether the record shows that both a rotation and a root generation were started and cancelled. */
 export function isBreakGlassVerified(events: readonly RecordLine[]): boolean {
   const requests = events.flatMap((one) =>
     one.event === 'capability.proved' && one.started && one.cancelled ? [one.request] : [],
@@ -96,11 +95,11 @@ async function startAndCancel(
   const running = started === undefined ? await mustRead(session, path) : getResponseData(started);
   const ok = started?.status === 200 && running['started'] === true;
   const nonce = ok && typeof running['nonce'] === 'string' ? running['nonce'] : undefined;
-  // Cancelled also where the start seems to have failed: a lost or odd reply may hide one that runs.
+  // Cancel even if the start seems to have failed: a lost or malformed response may hide a running operation.
   const cancelled = await cancel(session, path, running);
   const after = await mustRead(session, path);
   const gone = after['started'] !== true;
-  // No other login is sure to be there while a cluster is new.
+  // Use this session for the audit HMACs: a new cluster may have no other credentials.
   if (nonce !== undefined && started !== undefined) {
     await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
     await recordResponseAuditHmacs(run, session, { purpose, nonce, replyText: started.text });
@@ -134,7 +133,7 @@ async function startAndCancel(
   }
 }
 
-/** Whether the ceremony was interrupted between starting this operation as a test and recording the result. */
+/** Reports whether the ceremony was interrupted between starting this test operation and recording the result. */
 export function wasBreakGlassTestInterrupted(
   events: readonly RecordLine[],
   { purpose, path }: Pick<AccessProbe, 'purpose' | 'path'>,
@@ -143,7 +142,7 @@ export function wasBreakGlassTestInterrupted(
   return started > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`));
 }
 
-/** Vault needs the nonce to cancel a rekey from 1.20 on; the other servers ignore it. */
+/** Cancels the operation. Vault 1.20 and later need the nonce to cancel a rekey; other servers ignore it. */
 async function cancel(
   session: PeerSession,
   path: string,
@@ -162,9 +161,8 @@ async function mustRead(session: PeerSession, path: string): Promise<Readonly<Re
 }
 
 /**
- * Revokes the session's own token and proves that the server no longer knows it.
- * A lost reply is settled by the proof: the token is looked up afterwards in any case.
- * @throws QuorateError `server-error` while the token still lives or nobody can tell.
+ * Revokes the session's token and verifies the revocation with a lookup, which also resolves a lost response.
+ * @throws QuorateError `server-error` if the token is, or may be, still valid.
  */
 export async function revokeTokenAndVerify(
   run: CeremonyContext,
@@ -192,8 +190,8 @@ export async function revokeTokenAndVerify(
 }
 
 /**
- * Counts the root tokens that are left, where the login may list accessors.
- * @returns the number, or undefined when this login may not look.
+ * Counts the remaining root tokens.
+ * @returns undefined if the session is not permitted to list or look up accessors.
  */
 export async function countRootTokens(session: PeerSession): Promise<number | undefined> {
   try {

@@ -4,13 +4,13 @@ import { getIssuedSharePath } from './initialise.ts';
 import type { InitScript } from './script.ts';
 
 /**
- * Every custodian decrypts their share and gives its fingerprint. A share that nobody can read is found here,
- * while the cluster is empty and starting over costs nothing. All n are needed, not only the threshold.
+ * Has every custodian decrypt their share and report its fingerprint. This finds an unreadable share while the cluster
+ * is still empty and starting over is cheap. All shares are required, not only a threshold.
  */
 export function verifyIssuedSharesStep(script: InitScript): CeremonyStep {
   return {
     id: 'prove',
-    title: `all ${script.shares} custodians decrypt their share and give its fingerprint`,
+    title: `all ${script.shares} custodians decrypt their share and enter its fingerprint`,
     who: 'custodians',
     done(run) {
       const proofs = readRecordedShareDecryptions(run.events);

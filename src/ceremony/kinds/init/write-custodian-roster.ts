@@ -9,7 +9,7 @@ import type { Roster } from '../../roster/schema.ts';
 import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/confirm-share-decryption.ts';
 import type { InitScript } from './script.ts';
 
-/** The roster's first generation, from the custodians' proofs; `clusterId` is known once a peer is unsealed. */
+/** Builds the first roster generation from the custodians' proofs. `clusterId` is known once a peer is unsealed. */
 export function buildInitialRoster(
   script: InitScript,
   run: Pick<CeremonyContext, 'events' | 'cluster'>,
@@ -27,7 +27,7 @@ export function buildInitialRoster(
   };
 }
 
-/** Writes the roster that people review, commit and sign. */
+/** Writes the roster for the participants to review, commit and sign. */
 export function writeInitialRosterStep(script: InitScript): CeremonyStep {
   return {
     id: 'roster',

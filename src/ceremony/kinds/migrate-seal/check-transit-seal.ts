@@ -11,14 +11,17 @@ import { failedCheck, type PreflightFinding, passedCheck } from '../../preflight
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
 
-/** The code of this check. */
+/** Code of the preflight check of the new seal. */
 export const NEW_SEAL_CHECK = 'new-seal';
 
 const TRANSIT = 'transit';
 const TIMEOUT_MS = 15_000;
 const REQUIRED_SETTINGS = ['address', 'mount_path', 'key_name'];
 
-/** The text settings of the script's transit stanza. @throws QuorateError `document-invalid`. */
+/**
+ * Returns the string settings of the script's transit stanza.
+ * @throws QuorateError `document-invalid`.
+ */
 function transitSettings({ stanza = '' }: MigrateSealScript): ReadonlyMap<string, string> {
   const seal = findHclBlocks(parseHcl(stanza, 'stanza'), 'seal', 1).find(({ labels }) => labels[0] === TRANSIT);
   return new Map(
@@ -26,7 +29,7 @@ function transitSettings({ stanza = '' }: MigrateSealScript): ReadonlyMap<string
   );
 }
 
-/** The reasons why `try-seal` cannot be used with this script, whose stanza is valid HCL. */
+/** Returns the reasons why `try-seal` cannot be used with this script. The stanza must be valid HCL. */
 export function validateSealTestSettings(script: MigrateSealScript): readonly string[] {
   if (script['try-seal'] === undefined) return [];
   if (script.to !== TRANSIT)
@@ -36,7 +39,7 @@ export function validateSealTestSettings(script: MigrateSealScript): readonly st
   return missing.length === 0 ? [] : [`try-seal: to test the transit seal, the stanza must set ${missing.join(', ')}`];
 }
 
-/** The warning for a new seal that this machine cannot try; undefined where it can, or where there is none. */
+/** Returns a warning that the new seal is untested, or undefined if it is Shamir or the script sets `try-seal`. */
 export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSealScript): string | undefined {
   if (to === SHAMIR_SEAL_TYPE || trial !== undefined) return undefined;
   const how =
@@ -47,9 +50,9 @@ export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSeal
 }
 
 /**
- * Has the new transit seal encrypt and decrypt a random value. A server only tries encryption: Vault 2.0.1 completes a
- * migration to a seal whose token may not decrypt, and no peer opens after a restart.
- * @returns no finding where the script has no `try-seal`.
+ * Encrypts and decrypts a random value with the new transit seal. Servers test only encryption: Vault 2.0.1 completes a
+ * migration to a seal whose token cannot decrypt, and then no peer unseals after a restart.
+ * @returns no findings if the script does not set `try-seal`.
  */
 export async function checkTransitSeal(
   script: MigrateSealScript,

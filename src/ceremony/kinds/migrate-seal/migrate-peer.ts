@@ -17,10 +17,13 @@ import {
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE, getUnsealOrRecoveryShareType } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
-/** `before`: the cluster's keys are under the old seal. `after`: they are under the new one. */
+/** `before`: the cluster's keys are encrypted by the old seal. `after`: by the new seal. */
 type Phase = 'before' | 'after';
 
-/** A peer wants the shares right after it was restarted, several times an hour, and for another call than unseal is. */
+/**
+ * Each peer needs the shares right after its restart, several times an hour, and in a different request than a normal
+ * unseal.
+ */
 export const REMOTE_MIGRATION_UNSUPPORTED =
   'a seal cannot be migrated with remote custodians: each peer needs their shares right after its restart';
 
@@ -32,20 +35,21 @@ const POLL_INTERVAL_MS = 500;
 interface MigratePeerOptions {
   readonly script: MigrateSealScript;
   readonly phase: Phase;
-  /** Shares given so far; they serve every peer, and whoever made the list wipes them. */
+  /** Shares submitted so far, reused for every peer. The list's owner wipes them. */
   readonly kept: SubmittedShare[];
 }
 
 /**
- * Takes one peer to the new seal: people change its configuration and restart it, it says so, and it is opened: by
- * shares with `migrate`, by shares alone, or by the seal itself, as it says that it needs. Begins wherever the peer is.
- * @returns whether it opened with the new stanza alone, as it will from now on.
- * @throws QuorateError `not-ready`, and what the asking for shares throws.
+ * Migrates one peer to the new seal, continuing from its current state. An operator changes its configuration and
+ * restarts it. It is then unsealed as its status requires: by shares with `migrate`, by shares alone, or by
+ * auto-unseal.
+ * @returns whether the peer unsealed with only the new stanza, as it will from now on.
+ * @throws QuorateError `not-ready`, and the errors of share collection.
  */
 export async function migratePeerSeal(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<boolean> {
   const { script, phase } = options;
   let migrated = phase === 'before';
-  /** By shares, with the migration pending, here and now: nobody has changed its configuration since. */
+  /** True if this call just unsealed the peer with the migration pending, so its configuration is unchanged since. */
   let opened = false;
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const look = await fetchMigrationStatus(run, peer);
@@ -74,8 +78,8 @@ export async function migratePeerSeal(run: CeremonyContext, peer: Peer, options:
 }
 
 /**
- * Whether the peer has been started with what its configuration is to have, as far as it says so: where both seals are of
- * one type, only that a migration is pending tells.
+ * Reports whether the peer's status shows that it was started with the required configuration. If both seals have the
+ * same type, a pending migration is the only evidence.
  */
 function isReady(look: SealMigrationStatus, { script: { from, to }, phase }: MigratePeerOptions): boolean {
   if ((look.kind !== 'sealed' && look.kind !== 'open') || look.type !== to) return false;
@@ -95,7 +99,7 @@ async function instruct(run: CeremonyContext, peer: Peer, options: MigratePeerOp
   });
 }
 
-/** What people are told to do to one server. */
+/** Returns the operator's instruction for changing one server's seal. */
 export function formatSealChangeInstruction({ from, to }: MigrateSealScript, phase: Phase, peer: string): string {
   const then = `Then restart the server of ${peer}, and no other.`;
   const [which, other] = from === to ? ['new ', 'old '] : ['', ''];
@@ -111,15 +115,15 @@ export function formatSealChangeInstruction({ from, to }: MigrateSealScript, pha
       : `Keep only ${fresh} in the server configuration of ${peer}.`;
   const behind =
     from === to
-      ? ` If it does not auto-unseal because it missed the migration, also add ${old}.`
+      ? ` If it does not auto-unseal because it missed the migration, also add ${old} to its configuration.`
       : ` If it fails to start ("no disabled seal in configuration"), also add ${old}.`;
   return `${only} ${then}${from === SHAMIR_SEAL_TYPE ? '' : behind}`;
 }
 
-/** The stanzas, as they belong into the file. */
+/** Returns the seal stanzas as they should appear in the server configuration. */
 export function formatSealStanzas({ from, to, ...script }: MigrateSealScript, phase: Phase): readonly string[] {
   const old = script['old-stanza'];
-  // Both seals of one type have one plugin, and a server takes its stanza once (OpenBao 2.7.2).
+  // Seals of the same type share a plugin, and a server accepts its stanza only once (OpenBao 2.7.2).
   const isShared = from === to && /^[ \t]*plugin\b/m.test(script.stanza ?? '');
   const rest = isShared ? old?.replace(/^[^]*?(?=^[ \t]*seal\b)/m, '') : old;
   const lines = (type: string, text: string | undefined, extra: readonly string[]): string[] => {
@@ -153,7 +157,7 @@ async function openSealed(
     migrate: seal.migration,
     kept,
   });
-  // What the peer itself says counts: between two seals it answers in its own way.
+  // Rely on the peer's migration status: its responses during a migration are irregular.
   const after = await waitForStableStatus(run, peer);
   if (after.kind === 'open') return;
   const [still] = left;
@@ -162,7 +166,10 @@ async function openSealed(
   });
 }
 
-/** Between two seals a busy server that was just opened may answer one request, and not yet the next. */
+/**
+ * Polls until the peer is neither unreachable nor failed. During a migration, a busy server that was just unsealed may
+ * respond only intermittently.
+ */
 function waitForStableStatus(run: CeremonyContext, peer: Peer): Promise<SealMigrationStatus> {
   const polling = { timeoutMs: STABLE_STATUS_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   return pollUntil(
@@ -172,7 +179,10 @@ function waitForStableStatus(run: CeremonyContext, peer: Peer): Promise<SealMigr
   );
 }
 
-/** A seal opens its server by itself, once it has been restarted. @throws QuorateError `not-ready`. */
+/**
+ * Waits until a restarted peer has auto-unsealed with the seal type `to`.
+ * @throws QuorateError `not-ready`.
+ */
 export async function waitForPeerAutoUnseal(run: CeremonyContext, peer: Peer, to: string): Promise<void> {
   const isReady = (look: SealMigrationStatus): boolean => look.kind === 'open' && look.type === to;
   const polling = { timeoutMs: AUTO_UNSEAL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
@@ -183,7 +193,7 @@ export async function waitForPeerAutoUnseal(run: CeremonyContext, peer: Peer, to
   });
 }
 
-/** What a peer should say at a stage, and what it says. */
+/** Records a peer's expected and actual seal status at one stage of the migration. */
 export async function recordMigrationStage(
   run: CeremonyContext,
   peer: Peer,

@@ -5,33 +5,35 @@ import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 
 /**
- * What a server says of its seal while the seal is changed. Between the unsealing with `migrate` and the step-down, and
- * on the old leader after it, OpenBao 2.7.2 answers `sys/seal-status` with 500 and names both types. Vault 1.21.4 and
- * 2.0.1 answer with the new type and `migration: true`, until the cluster's keys are under the new seal.
+ * A server's seal status during a migration. Between the unseal with `migrate` and the step-down, and on the old leader
+ * afterwards, OpenBao 2.7.2 answers `sys/seal-status` with a 500 that names both types. Vault 1.21.4 and 2.0.1 report
+ * the new type and `migration: true` until the cluster's keys are encrypted by the new seal.
  */
 export type SealMigrationStatus =
   | { readonly kind: 'away'; readonly why: string }
-  /** It led, and could not put the cluster's keys under its new seal. For a moment one that was just opened looks so too. */
+  /** The peer became leader but could not encrypt with its new seal. A newly unsealed peer briefly looks the same. */
   | { readonly kind: 'failed'; readonly type: string }
   | { readonly kind: 'uninitialised' }
-  /** `type` is what its configuration says. */
+  /** `type` is the configured seal type. */
   | { readonly kind: 'sealed'; readonly type: string; readonly seal: SealStatus }
-  /** `pending`: it reports that the cluster's keys are not under the seal of its configuration. */
+  /** `pending`: the peer reports that the cluster's keys are not yet encrypted by its configured seal. */
   | { readonly kind: 'open'; readonly type: string; readonly pending: boolean; readonly leads: boolean };
 
-/** The types of the seals. */
 export interface OldAndNewSealTypes {
   readonly from: string;
   readonly to: string;
 }
 
-/** The code of a check that says what a peer should say of its seal, and what it says. */
+/** Code of the recorded check that compares a peer's expected and actual seal status. */
 export const MIGRATION_STAGE_CHECK = 'stage';
 
 const STATUS_TIMEOUT_MS = 5000;
 const BOTH_TYPES = /barrier seal type of "[\w-]+" does not match (?:loaded|expected) type of "([\w-]+)"/;
 
-/** @throws QuorateError `cancelled` only. */
+/**
+ * Returns a peer's migration status.
+ * @throws QuorateError `cancelled` only.
+ */
 export async function fetchMigrationStatus(
   run: Pick<CeremonyContext, 'signal'>,
   peer: Peer,
@@ -53,7 +55,7 @@ export async function fetchMigrationStatus(
   }
 }
 
-/** A peer whose migration failed does not report itself as sealed, except when it is asked for the leader (both servers). */
+/** A peer whose migration failed reports being sealed only in its response to `sys/leader` (OpenBao and Vault). */
 async function fetchPendingStatus(
   peer: Peer,
   type: string,
@@ -67,7 +69,7 @@ async function fetchPendingStatus(
   }
 }
 
-/** One look at each peer of the cluster. */
+/** Fetches the migration status of every peer. */
 export async function fetchClusterMigrationStatus(
   run: Pick<CeremonyContext, 'signal' | 'cluster'>,
 ): Promise<readonly { readonly peer: Peer; readonly look: SealMigrationStatus }[]> {
@@ -75,9 +77,10 @@ export async function fetchClusterMigrationStatus(
 }
 
 /**
- * Whether the peer runs, is open, and has the new seal in its configuration. Where both seals are of one type no server
- * says which it has: it is over when it was seen shut with the migration pending, and then open. Shut alone is not enough:
- * before the shares were given somebody may have put the old configuration back, with which it opens by itself.
+ * Reports whether the peer is unsealed and configured with the new seal. If both seals have the same type, the status
+ * cannot distinguish them, so the record must show the peer sealed with the migration pending, and then unsealed.
+ * Sealed alone is not enough: an operator may have restored the old configuration, which auto-unseals, before the
+ * shares were submitted.
  */
 export function isPeerOnNewSeal(
   run: Pick<CeremonyContext, 'events'>,
@@ -94,7 +97,10 @@ export function isPeerOnNewSeal(
   return shut >= 0 && stages.slice(shut).some(({ facts }) => facts?.['actual state'] === 'open');
 }
 
-/** Whether the peer says that the cluster's keys are under the new seal; where both are of one type, a leader that is over. */
+/**
+ * Reports whether the peer shows that the cluster's keys are encrypted by the new seal. If both seals have the same
+ * type, the peer must be the leader and be on the new seal.
+ */
 export function areKeysEncryptedByNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   peer: Peer,
@@ -105,7 +111,7 @@ export function areKeysEncryptedByNewSeal(
   return seals.from !== seals.to || (look.leads && isPeerOnNewSeal(run, peer, look, seals));
 }
 
-/** In words, for people and the record. */
+/** Describes a migration status for the terminal and the record. */
 export function describeMigrationStatus(look: SealMigrationStatus): string {
   switch (look.kind) {
     case 'away':

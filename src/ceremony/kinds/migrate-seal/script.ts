@@ -6,13 +6,13 @@ import {
   singleLineTextSchema,
 } from '../../engine/ceremony-script-schema.ts';
 
-/** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
+/** A seal type as `seal-status` reports it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));
 
-/** The digest of a plugin, which `quorate hsm config` prints too: as long as a key, and none. */
+/** A plugin's digest, as `quorate hsm config` prints it. It looks like a key but is not secret. */
 const DIGEST = /^\s*sha256sum\s*=\s*"[0-9a-f]{64}"/gim;
 
-/** The text of a stanza, for people to put into a server's configuration. Secrets come from files, not from here. */
+/** The text of a stanza for the server configuration. It must refer to secrets, not contain them. */
 const stanza = v.pipe(
   v.string(),
   v.minLength(1),
@@ -28,14 +28,14 @@ export const migrateSealScriptSchema = v.strictObject({
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
   'from': type,
   'to': type,
-  /** Printed when it is wanted; without them only the types are named. */
+  /** The stanzas to print for the operator. If they are omitted, only the seal types are printed. */
   'stanza': v.optional(stanza),
   'old-stanza': v.optional(stanza),
-  /** The token of the new transit seal, and the CA of its key service, for a trial from this machine. */
+  /** The new transit seal's token and its key service's CA, for testing the seal from this machine. */
   'try-seal': v.optional(
     v.strictObject({ 'token-file': scriptFilePathSchema, 'ca': v.optional(scriptFilePathSchema) }),
   ),
-  /** Where the snapshot from before the migration goes, and what becomes of it. */
+  /** The folder for the pre-migration snapshot, and statements on its retention and destruction. */
   'snapshot': v.optional(
     v.strictObject({
       folder: v.optional(scriptFilePathSchema),
@@ -49,6 +49,6 @@ export type MigrateSealScript = v.InferOutput<typeof migrateSealScriptSchema>;
 
 export const SHAMIR_SEAL_TYPE = 'shamir';
 
-/** What the shares are called before the seal is changed, and after. */
+/** Returns the kind of shares that a cluster with this seal type has. */
 export const getUnsealOrRecoveryShareType = (seal: string): 'unseal' | 'recovery' =>
   seal === SHAMIR_SEAL_TYPE ? 'unseal' : 'recovery';

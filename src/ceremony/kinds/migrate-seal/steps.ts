@@ -31,16 +31,16 @@ import { findRecordedChecks } from '../../record/events.ts';
 
 const FINAL_RESTART_CHECK = 'final';
 const ELECTION_TIMEOUT_MS = 90_000;
-/** For so long after a peer has failed another one may still put the keys under the new seal. */
+/** Time after one peer's failure in which another may still migrate the keys. */
 const FAILED_PEER_GRACE_MS = 15_000;
 const POLL_INTERVAL_MS = 500;
 
-/** Whether some server was already told about the new seal: from then on the cluster is this ceremony's. */
+/** Reports whether any server has been configured with the new seal. From then on, the ceremony keeps its lock. */
 export function hasMigrationStarted(run: Pick<CeremonyContext, 'events'>): boolean {
   return findRecordedChecks(run.events, MIGRATION_STAGE_CHECK).length > 0;
 }
 
-/** From before anything was changed: the old seal opens the cluster from it. */
+/** Saves a snapshot before any change. Restoring it requires the old seal. */
 export function preMigrationSnapshotStep(script: MigrateSealScript): CeremonyStep {
   return {
     id: 'snapshot',
@@ -51,7 +51,7 @@ export function preMigrationSnapshotStep(script: MigrateSealScript): CeremonySte
   };
 }
 
-/** The shares that were given for one peer serve the next; they are wiped when the step ends. */
+/** Runs `work` with a list in which shares are kept for the next peer, and wipes them afterwards. */
 async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): Promise<T> {
   const held = new InMemoryShares();
   try {
@@ -61,7 +61,7 @@ async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): 
   }
 }
 
-/** Whether the cluster's keys are under the new seal: a peer that has it in its configuration leads, or says so. */
+/** Reports whether any peer shows that the cluster's keys are encrypted by the new seal. */
 async function areMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
   const looks = await fetchClusterMigrationStatus(run);
   return looks.some(({ peer, look }) => areKeysEncryptedByNewSeal(run, peer, look, seals));
@@ -77,7 +77,7 @@ export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
     run: (run) =>
       withHeldShares(async (kept) => {
         for (;;) {
-          // Should the old leader fall meanwhile, one that was brought over leads, and the seal is migrated.
+          // If the old leader fails meanwhile, a migrated standby takes over and migrates the keys.
           if (await areMigrated(run, script)) return;
           const peer = await nextStandby(run, script);
           if (peer === undefined) return;
@@ -88,7 +88,10 @@ export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
   };
 }
 
-/** The one that is not over: first what an interruption has left shut, then a standby. Never the leader. */
+/**
+ * Returns the next peer to migrate: first one that an interruption left sealed or down, then a standby. Never returns
+ * the leader.
+ */
 async function nextStandby(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<Peer | undefined> {
   const left = (await fetchClusterMigrationStatus(run)).filter(
     ({ peer, look }) => !isPeerOnNewSeal(run, peer, look, seals) && !(look.kind === 'open' && look.leads),
@@ -100,7 +103,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
   const { to } = script;
   return {
     id: 'step-down',
-    title: 'the active node steps down (a single peer is restarted), which migrates the keys to the new seal',
+    title: 'the active node steps down (or restarts, if it is the only peer), which migrates the keys to the new seal',
     who: 'administrator',
     done: (run) => areMigrated(run, script),
     async run(run) {
@@ -123,12 +126,12 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
         }
         const failed = looks.filter(({ look }) => look.kind === 'failed');
         failedAt = failed.length === 0 ? undefined : (failedAt ?? Date.now());
-        // Each that tries it next would seal itself too, until nobody leads.
+        // Stop here: each next leader would also seal itself, until the cluster has no leader.
         if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS) throw cannotEncrypt(failed);
         if (Date.now() > deadline) {
           throw new QuorateError(
             'not-ready',
-            `no active node has migrated the keys to ${script.from === to ? 'the new seal' : to}`,
+            `the active node has not migrated the keys to ${script.from === to ? 'the new seal' : to}`,
             { hint: 'Check quorate status and the server logs, then resume the ceremony.' },
           );
         }
@@ -143,7 +146,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
   };
 }
 
-/** Hours may have passed since the preflight, and the next action puts the keys under the new seal. */
+/** Tests the new seal again just before the keys are migrated: hours may have passed since the preflight. */
 async function assertSealWorks(run: CeremonyContext, script: MigrateSealScript): Promise<void> {
   if (isFailedCheckOverridden(run, NEW_SEAL_CHECK)) return;
   for (const { code, ok, finding, mend } of (await checkTransitSeal(script, run)).map(serialisePreflightFinding)) {
@@ -175,7 +178,10 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
   };
 }
 
-/** Where both seals are of one type, an open one that has the old one still is restarted for the proof that follows. */
+/**
+ * Lists the peers that still need the new seal. If both seals have the same type, omits unsealed peers: the next step
+ * restarts them anyway.
+ */
 async function listUnmigratedPeers(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<readonly Peer[]> {
   const sameType = seals.from === seals.to;
   return (await fetchClusterMigrationStatus(run)).flatMap(({ peer, look }) =>
@@ -183,7 +189,7 @@ async function listUnmigratedPeers(run: CeremonyContext, seals: OldAndNewSealTyp
   );
 }
 
-/** The proof: a restart, with nothing of the old seal in the configuration. */
+/** Verifies the new seal by restarting peers without the old seal in their configuration. */
 export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
   const how = script.to === SHAMIR_SEAL_TYPE ? 'is unsealed with the unseal shares' : 'auto-unseals';
   const which =
@@ -204,7 +210,8 @@ export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
           const bySeal = script.to !== SHAMIR_SEAL_TYPE && script.from !== script.to;
           if (bySeal) await waitForPeerAutoUnseal(run, peer, script.to);
           const alone = bySeal || (await migratePeerSeal(run, peer, { script, phase: 'after', kept }));
-          // With the old stanza too it was opened by shares, and proves nothing yet: resumed, it comes again.
+          // With the old stanza still present, shares unsealed the peer, which proves nothing. A resume restarts it
+          // again.
           if (script.from === script.to && !alone) throw oldStanzaPresentError(peer.name);
           await recordFinal(run, peer, script);
         }
@@ -218,7 +225,7 @@ function oldStanzaPresentError(peer: string): QuorateError {
   });
 }
 
-/** Standbys first. Where the old seal never had a stanza, one peer's proof is that of all. */
+/** Lists the peers still to verify, standbys first. A Shamir seal has no stanza to remove, so one peer is enough. */
 async function listUnverifiedPeers(run: CeremonyContext, { from }: MigrateSealScript): Promise<readonly Peer[]> {
   const proved = new Set(findRecordedChecks(run.events, FINAL_RESTART_CHECK).map(({ facts }) => facts?.['peer']));
   if (from === SHAMIR_SEAL_TYPE && proved.size > 0) return [];

@@ -7,11 +7,11 @@ import { postRestoreCleanupStep } from '../restore/cleanup.ts';
 import type { RecoverScript } from './script.ts';
 import { type FailedRotation, readFailedRotation } from './restore-after-failed-rotation.ts';
 
-/** Removes what the failed rotation has left in its snapshot. */
+/** Removes the state that the failed rotation left in its snapshot. */
 export function cleanUpFailedRotationStep(script: RecoverScript, plan: SnapshotRestorePlan): CeremonyStep {
   return postRestoreCleanupStep(plan, {
     title:
-      "count restored root tokens, remove the failed rotation's ceremony lock and share backup, and report the lost data",
+      "remove the failed rotation's lock and share backup, count the root tokens in the snapshot, and report which data is lost",
     notes: async (run) => notes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
     cleanUps: [
       async (run, session) => freeLock(run, session, (await readFailedRotation(run, script)).id),
@@ -31,13 +31,13 @@ function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRota
       ? []
       : [
           purpose === 'rotate-root-key'
-            ? `${dead} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy both together.`
+            ? `${dead} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy those shares and that data together.`
             : `${dead} are invalid: destroy them. Run quorate drill to verify that the old shares are valid again.`,
         ]),
   ];
 }
 
-/** The snapshot was taken while the rotation held the lock. */
+/** Releases the failed rotation's lock, which it held when the snapshot was taken. */
 async function freeLock(run: CeremonyContext, session: PeerSession, ceremony: string): Promise<void> {
   if (!(await releaseCeremonyLock(session, { ceremony }))) return;
   await run.record({
@@ -46,7 +46,7 @@ async function freeLock(run: CeremonyContext, session: PeerSession, ceremony: st
   });
 }
 
-/** A snapshot taken during a rotation brings its encrypted copy of the new shares back. */
+/** Deletes the encrypted backup of the new shares, which a snapshot taken during a rotation restores. */
 async function deleteBackup(run: CeremonyContext, session: PeerSession, { purpose }: FailedRotation): Promise<void> {
   const operation = await RotationOperation.on(session, purpose);
   if ((await operation.backup()) === undefined) return;

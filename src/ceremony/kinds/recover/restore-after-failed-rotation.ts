@@ -16,28 +16,28 @@ import type { RecoverScript } from './script.ts';
 
 const PURPOSES: readonly KeyRotationKind[] = ['rotate-root-key', 'rotate-recovery-key'];
 
-/** What the record of the failed rotation says. */
+/** Details of the failed rotation, read from its record. */
 export interface FailedRotation {
   readonly id: string;
-  /** Where the snapshot is now. */
+  /** The snapshot's current path. */
   readonly path: string;
-  /** `sha256:` and hexadecimal. */
+  /** `sha256:` followed by the hex digest. */
   readonly digest: string;
   /** In bytes. */
   readonly size: number;
-  /** RFC 3339, by the clock of the rotation's administrator. */
+  /** RFC 3339 time of the snapshot, by the clock of the rotation's administrator. */
   readonly taken: string;
   readonly clusterId: string | undefined;
   readonly purpose: KeyRotationKind;
-  /** A seal of its own opens the cluster, and its shares are of the recovery key. */
+  /** True if the cluster uses auto-unseal, so that its shares are recovery keys. */
   readonly opensItself: boolean;
   /** The generation of the shares that the rotation issued. */
   readonly issued: number | undefined;
-  /** It found that no set of shares opens any peer again, though one may still serve. */
+  /** True if the rotation found that neither set of shares can unseal a peer. A peer may still be serving. */
   readonly hopeless: boolean;
 }
 
-/** A recovery is a restore into an empty peer, of the snapshot that the rotation's record names. */
+/** Returns the plan for restoring the snapshot named in the rotation's record to an empty peer. */
 export function createFailedRotationRestorePlan(script: RecoverScript): SnapshotRestorePlan {
   return {
     peer: script.peer,
@@ -51,17 +51,19 @@ export function createFailedRotationRestorePlan(script: RecoverScript): Snapshot
   };
 }
 
-/** Before anybody stops a server: the snapshot is the one that the rotation recorded, and the roster is that of the shares it brings back. */
+/**
+ * Verifies, before any server is stopped, that the snapshot is the recorded one and that the roster lists its shares.
+ */
 export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
   return {
     id: 'check',
     title:
-      "verify the snapshot's hash against the failed rotation's record and, for a Shamir seal, check the old roster",
+      'verify that the snapshot is the one the failed rotation recorded and, for a Shamir seal, that the roster lists the old shares',
     who: 'administrator',
     done: isSnapshotRestored,
     async run(run) {
       const rotation = await readFailedRotation(run, script);
-      // Before the file, which may be large.
+      // Check the roster first: the snapshot may be large.
       const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
       const { size, digest } = await hashSnapshot(rotation.path);
       const ok = digest === rotation.digest;
@@ -91,9 +93,9 @@ export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep 
 }
 
 /**
- * Reads the rotation's record.
- * @throws QuorateError `record-invalid` when it is not sound (but for a partly written last line, which a crash leaves), of another
- *   cluster, no rotation of the root or recovery key, or has no snapshot; `file-missing`.
+ * Reads the failed rotation's record. Tolerates a partly written last line, which a crash can leave.
+ * @throws QuorateError `record-invalid` if the record is corrupt, belongs to another cluster, is not a root or recovery
+ * key rotation, or has no snapshot; `file-missing`.
  */
 export async function readFailedRotation(
   run: Pick<CeremonyContext, 'cluster' | 'scriptFolder'>,
@@ -121,14 +123,17 @@ export async function readFailedRotation(
     taken: snapshot.time,
     clusterId: filterRecordLines(lines, 'peer').findLast(({ clusterId }) => clusterId !== undefined)?.clusterId,
     purpose,
-    // Every new share of a root key is proved before the snapshot is taken; under such a seal there are none.
+    // New unseal shares are always proved before the snapshot, so a root key rotation without proofs used auto-unseal.
     opensItself: purpose === 'rotate-recovery-key' || issued === undefined,
     issued,
     hopeless: didRotationLeaveNoValidShares(lines),
   };
 }
 
-/** The roster of the shares that the snapshot brings back. @throws QuorateError `roster-invalid`, and as `loadRoster`. */
+/**
+ * Returns the roster of the snapshot's shares.
+ * @throws QuorateError `roster-invalid`, and as `loadRoster`.
+ */
 async function oldRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
@@ -155,7 +160,7 @@ async function oldRoster(
       hint,
     });
   }
-  // A rotation without a roster (an accepted exception) counts from 1: then nothing tells which is the one before.
+  // A rotation without a roster (an accepted exception) issues generation 1, so the previous generation is unknown.
   if (rotation.issued !== undefined && rotation.issued > 1 && roster.generation !== rotation.issued - 1) {
     throw new QuorateError(
       'roster-invalid',

@@ -3,17 +3,17 @@ import { COMMON_CEREMONY_SCRIPT_FIELDS } from '../../engine/ceremony-script-sche
 
 const path = v.pipe(v.string(), v.minLength(1), v.maxLength(1000));
 
-/** The script of a recovery: which rotation failed, and which peer starts anew. */
+/** Schema of a recovery script: the failed rotation, and the peer to restore to. */
 export const recoverScriptSchema = v.strictObject({
   ceremony: v.literal('recover'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** The folder of the rotation that failed; its record names the snapshot and the snapshot's hash. */
+  /** The failed rotation's folder. Its record contains the snapshot's path and hash. */
   record: path,
-  /** Where the snapshot is now, when it was moved since. */
+  /** The snapshot's path, if it has been moved. */
   snapshot: v.optional(path),
-  /** The roster of the old shares; the cluster's own in quorate.yaml when left out. */
+  /** The roster of the old shares. Default: the cluster's roster in quorate.yaml. */
   roster: v.optional(path),
-  /** The peer that starts with an empty data folder; the first of the cluster when left out. */
+  /** The peer that starts with an empty data folder. Default: the cluster's first peer. */
   peer: v.optional(v.pipe(v.string(), v.minLength(1), v.maxLength(80))),
 });
 

@@ -14,7 +14,7 @@ import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.t
 import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
-/** Checks everything that can be known before the first peer is stopped. Changes nothing. */
+/** Runs all checks that are possible before the first peer is stopped. Changes nothing. */
 export async function runRestartPreflight(
   script: RestartScript,
   run: PreflightContext,
@@ -22,7 +22,7 @@ export async function runRestartPreflight(
   const surveys = await fetchClusterStatus(run);
   const target = script['to-version'];
   const isShamir = detectKeyRotationKind(surveys) === 'rotate-root-key';
-  // A restart needs no audit device. Its drill proves the shares, with or without a roster.
+  // A restart needs no audit device, and its drill verifies the shares with or without a roster.
   const irrelevant = [
     'audit',
     ...(target === undefined ? [] : ['version']),
@@ -54,7 +54,7 @@ function neededRules(surveys: readonly PeerStatus[], target: string | undefined)
   const rules: PolicyRule[] = surveys.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
   if (target === undefined) return rules;
   rules.push([endpointPath('downloadSnapshot'), 'read']);
-  // Without this rule, the upgrade could leave the cluster without any way to a root token.
+  // Without this rule, the upgrade could leave no way to generate a root token.
   if (reachesVault2(surveys, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
   return rules;
 }

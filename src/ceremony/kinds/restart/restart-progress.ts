@@ -7,7 +7,7 @@ import { findRecordedChecks } from '../../record/events.ts';
 const STOPPING = 'stopping';
 const RESTARTED = 'restarted';
 
-/** What a peer reported before its first restart. A field is empty where it reported nothing. */
+/** A peer's status before its first restart. Fields that it did not report are empty. */
 export interface PreRestartState {
   readonly version: string;
   readonly seal: string;

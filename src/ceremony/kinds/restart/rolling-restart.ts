@@ -27,7 +27,7 @@ const MAX_STEP_DOWNS = 4;
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
 
-/** One session of a rolling restart. A resumed ceremony is a new session, which proves the shares again. */
+/** One session of a rolling restart. A resumed ceremony is a new session, which verifies the shares again. */
 export class RollingRestart {
   readonly held = new InMemoryShares();
   readonly #script: RestartScript;
@@ -43,7 +43,7 @@ export class RollingRestart {
     const rank = (survey: PeerStatus): number => {
       if (!isPeerUnsealed(survey)) return 0;
       if (survey.state === 'active') return 3;
-      // The restart that an interrupted session asked for may still be on its way.
+      // A restart requested by an interrupted session may still be in progress.
       return readPreRestartState(run, survey.peer) === undefined ? 2 : 1;
     };
     return (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS))
@@ -75,8 +75,8 @@ export class RollingRestart {
   }
 
   /**
-   * Proves that a stopped peer can be unsealed again. Shares are proved once. An auto-unseal seal
-   * is tried every time, because its key service may fail at any moment.
+   * Verifies that a stopped peer can be unsealed again. Shares are verified once; an auto-unseal seal is tested on
+   * every call, because its key service may fail at any moment.
    */
   async proveUnseal(run: CeremonyContext): Promise<void> {
     if (this.#areSharesProved) return;
@@ -120,7 +120,7 @@ export class RollingRestart {
     if (baseline === undefined || !isRestartedAlready) {
       if (isPeerUnsealed(survey)) {
         await this.#prepareStop(run, peer);
-        // The checks take time, in which this peer may have been elected.
+        // This peer may have been elected leader while the checks ran.
         if (run.cluster.peers.length > 1 && (await waitForActivePeer(run)) === peer) return;
       }
       const current = await recordPeerStopping(run, peer, (await fetchPeerStatus(peer, { signal: run.signal })).seal);

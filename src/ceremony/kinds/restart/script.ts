@@ -12,18 +12,18 @@ export const DEFAULT_RESTART_TIMEOUT_SECONDS = 300;
 export const restartScriptSchema = v.strictObject({
   'ceremony': v.literal('restart'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** Without one, an operator restarts each server when asked to. */
+  /** If omitted, an operator is prompted to restart each server. */
   'restart-command': v.optional(restartCommandSchema),
-  /** The version that every peer must run afterwards. Without one, no peer may change its version. */
+  /** The version that every peer must run afterwards. If omitted, no peer may change its version. */
   'to-version': v.optional(v.pipe(v.string(), v.regex(/^\d+\.\d+\.\d+(?:-[\w.]{1,30})?$/, 'a version such as 2.0.1'))),
   /** Default: all peers. */
   'peers': v.optional(v.pipe(v.array(peerNameSchema), v.minLength(1))),
-  /** How long a restarted peer may take to answer, and again to catch up. */
+  /** Time allowed for a restarted peer to respond, and again for it to catch up. */
   'timeout-seconds': v.optional(
     v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(86_400)),
     DEFAULT_RESTART_TIMEOUT_SECONDS,
   ),
-  /** Where the snapshot from before an upgrade goes, and what becomes of it. */
+  /** The folder for the pre-upgrade snapshot, and statements on its retention and destruction. */
   'snapshot': v.optional(
     v.strictObject({
       folder: v.optional(scriptFilePathSchema),
@@ -35,6 +35,6 @@ export const restartScriptSchema = v.strictObject({
 
 export type RestartScript = v.InferOutput<typeof restartScriptSchema>;
 
-/** Whether a server's version, such as `1.21.4+ent`, is the release `wanted`. */
+/** Reports whether a server's version, such as `1.21.4+ent`, is the release `wanted`. */
 export const isSameRelease = (version: string, wanted: string): boolean =>
   version.split('+')[0] === wanted.split('+')[0];

@@ -99,7 +99,7 @@ export async function unsealRestartedPeer(
   await recordPeerRestarted(run, peer, seal.version, index);
 }
 
-/** Waits until the peer is unsealed, or asks for shares. */
+/** Waits until the peer is unsealed, or is sealed and needs shares. */
 async function waitForPeer(
   run: CeremonyContext,
   peer: Peer,
@@ -138,7 +138,7 @@ async function unseal(run: CeremonyContext, peer: Peer, seal: SealStatus, held: 
     [{ peer, seal }],
     run.remote === undefined ? { set, kept: held.list } : { set },
   );
-  // Otherwise the peer went away in the middle, and the caller waits for it again.
+  // Without a cause, the peer is unsealed or became unreachable; the caller waits for it again.
   if (left?.cause === undefined) return;
   throw restartFailedError(peer, { message: `stays sealed: ${left.why}`, fix: "Check the peer's log." });
 }

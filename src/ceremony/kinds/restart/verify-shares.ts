@@ -6,8 +6,8 @@ import { getCurrentShareSet } from '../../quorum/share-set.ts';
 import { runShareDrill } from '../../rotation/test-shares-with-trial-rekey.ts';
 
 /**
- * Collects the current unseal shares into `held`, and tries them in a drill: an unsealed server accepts any text at
- * `sys/unseal`. Remote custodians give theirs to the drill themselves. The caller holds the ceremony lock.
+ * Collects the current unseal shares into `held` and verifies them in a drill, because an unsealed server accepts any
+ * text at `sys/unseal`. Remote custodians submit theirs to the drill directly. The caller holds the ceremony lock.
  * @throws QuorateError `shares-wrong`.
  */
 export async function verifyUnsealShares(run: CeremonyContext, held: InMemoryShares, threshold: number): Promise<void> {

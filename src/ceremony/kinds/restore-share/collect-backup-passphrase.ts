@@ -16,14 +16,17 @@ export interface ShareBackupSource {
   readonly node: MpcNode;
 }
 
-/** The pieces that were accepted, by custodian. The caller wipes them. */
+/** The accepted backup pieces, by custodian. The caller wipes them. */
 type Pieces = Map<string, Secret>;
 
 const WANTED = 'the backup pieces';
-/** Asking again does not help with these. */
+/** Errors after which prompting again cannot help. */
 const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
 
-/** Fills `pieces` up to the backup's threshold. @throws QuorateError `ceremony-interrupted` when too few come. */
+/**
+ * Fills `pieces` up to the backup's threshold.
+ * @throws QuorateError `ceremony-interrupted` if too few are submitted.
+ */
 export async function collectBackupPassphrasePieces(
   run: CeremonyContext,
   source: ShareBackupSource,
@@ -86,7 +89,7 @@ async function collectRemotely(
       const bytes = await readBackupFile(folder, getPassphrasePiecePath(name), encrypted);
       messages.push({ holder: name, ciphertext: Buffer.from(bytes).toString('base64'), single: false });
     } catch (error) {
-      // The other custodians may be enough, and this one can bring their file from another copy.
+      // Continue: the other custodians may be enough, and this custodian can use another copy of the file.
       rethrowUnexpected(error);
       run.people.say(`  ${error.message}`);
     }
@@ -107,7 +110,11 @@ async function collectRemotely(
   });
 }
 
-/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`. */
+/**
+ * Adds a copy of `piece` to `pieces`, and wipes the original.
+ * @returns the custodian's name.
+ * @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`.
+ */
 async function accept(
   run: CeremonyContext,
   source: ShareBackupSource,

@@ -7,12 +7,12 @@ export const restoreMpcShareScriptSchema = v.strictObject({
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
   'wallet': walletIdentifierSchema,
   'node': walletIdentifierSchema,
-  /** The node's folder, where it is not the usual one. */
+  /** The MPC node's folder, if it is not the default. */
   'home': v.optional(scriptFilePathSchema),
   'backup': scriptFilePathSchema,
-  /** The backup is of an earlier epoch, to which all nodes go back. */
+  /** Reverts to the backup's earlier epoch. All MPC nodes must do the same. */
   'go-back': v.optional(v.boolean(), false),
-  /** Opens and checks the backup, and stores nothing. */
+  /** Decrypts and verifies the backup without storing the share. */
   'trial': v.optional(v.boolean(), false),
 });
 

@@ -51,7 +51,7 @@ import { needsStandbyRestart } from './restart-standbys.ts';
 const CONFIRMED = 'restore-confirmed';
 const FORCED = 'forced';
 const MAX_UPLOADS = 3;
-/** A server stops serving at once when it begins to apply a snapshot. After this long, it never will. */
+/** A server stops serving as soon as it begins to apply a snapshot. If it has not begun by then, it never will. */
 const BEGIN_TIMEOUT_MS = 20_000;
 const SILENCE_MS = 60_000;
 const APPLY_TIMEOUT_MS = 30 * 60_000;
@@ -96,7 +96,7 @@ export function inPlaceRestoreSteps(
   ];
 }
 
-/** The cluster may have served for days since this ceremony was confirmed, and nothing of it has taken effect yet. */
+/** Asks for confirmation again after a resume: the cluster may have served for days since the first confirmation. */
 async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   const session = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
   if (session < 0 || findRecordedChecks(run.events.slice(session), CONFIRMED).length > 0) return;
@@ -118,7 +118,7 @@ async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   });
 }
 
-/** Makes sure that the peers which have to be restarted after the restore can be restarted, and unsealed. */
+/** Verifies that the peers that need a restart after the restore can be restarted and unsealed. */
 async function prepareUnseal(
   run: CeremonyContext,
   script: RestoreSnapshotScript,
@@ -169,7 +169,7 @@ async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan
         });
       }
       await confirmIfResumed(run);
-      // The cluster has gone on serving since the last one.
+      // The cluster has kept serving since the last safety snapshot.
       await saveCurrentState(run, script);
     }
     await send(run, plan);
@@ -180,7 +180,7 @@ async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan
   await run.record({ event: 'lock', state: 'released' });
 }
 
-/** Records a snapshot that is about to leave, or with `failure` that it has had no effect. */
+/** Records that a snapshot is about to be sent or, with `failure`, that sending it had no effect. */
 function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): Promise<void> {
   const finding = (failure ?? 'the snapshot is sent to the active node').slice(0, 390);
   return run.record({
@@ -209,9 +209,13 @@ async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<vo
   await withPeerSession(run, peer, async (session) => {
     const lockTime = await readCeremonyLockTimestamp(session);
     if (lockTime === undefined || !(await holdsCeremonyLock(run, session))) {
-      throw new QuorateError('server-unsupported', 'an in-place restore cannot be verified without the ceremony lock', {
-        hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
-      });
+      throw new QuorateError(
+        'server-unsupported',
+        'an in-place restore cannot be verified without the ceremony lock, whose KV entry shows when the snapshot is applied',
+        {
+          hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
+        },
+      );
     }
     await recordSending(run, undefined, lockTime);
     const started = Date.now();
@@ -228,7 +232,7 @@ async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<vo
   });
 }
 
-/** Throws after a plain refusal. After any other failure the server may have the snapshot, which the caller finds out. */
+/** Throws if the upload definitely failed. Otherwise the server may have the snapshot, and the caller checks. */
 async function handleFailedUpload(
   run: CeremonyContext,
   peer: Peer,
@@ -254,8 +258,9 @@ async function handleFailedUpload(
 }
 
 /**
- * @param isFresh the token worked a moment ago, so that a denial shows that the snapshot has replaced it.
- * @returns false if the cluster goes on serving its own data.
+ * Waits until the cluster has applied the snapshot.
+ * @param isFresh true if the token just worked, so that a denial shows that the snapshot has replaced it.
+ * @returns false if the cluster keeps serving its previous data.
  */
 async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan, isFresh: boolean): Promise<boolean> {
   const source = await plan.source(run);
@@ -290,7 +295,7 @@ async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan,
   });
 }
 
-/** Returns undefined while the peer cannot answer. */
+/** Detects an applied restore by the ceremony lock's timestamp. Returns undefined while the peer cannot answer. */
 async function detectRestoreByLock(
   run: CeremonyContext,
   peer: Peer,
@@ -310,7 +315,11 @@ async function detectRestoreByLock(
   }
   if (time === before) return 'unchanged';
   if (time === undefined || Date.parse(time) < Date.parse(before)) return 'applied';
-  throw new QuorateError('outcome-unknown', 'another ceremony has taken the lock since the snapshot was sent', {
-    hint: 'This ceremony cannot tell whether the snapshot was applied. Check the data, and start a new restore if needed.',
-  });
+  throw new QuorateError(
+    'outcome-unknown',
+    'another ceremony has taken the ceremony lock since the snapshot was uploaded',
+    {
+      hint: 'This ceremony cannot tell whether the snapshot was applied. Check the data, and start a new restore if needed.',
+    },
+  );
 }

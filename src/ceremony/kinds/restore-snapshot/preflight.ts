@@ -20,7 +20,7 @@ import { needsStandbyRestart } from './restart-standbys.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
-/** About as much as a slow link carries within the listener's default `http_read_timeout`. */
+/** Roughly the amount that a slow link carries within the listener's default `http_read_timeout`. */
 const LARGE_SNAPSHOT_BYTES = 30e6;
 
 const STALE_STANDBYS = preflightNotice(
@@ -28,7 +28,10 @@ const STALE_STANDBYS = preflightNotice(
   "OpenBao's standbys keep their old mounts and policies, so they are restarted afterwards. That needs an operator at the terminal, or --restart-command.",
 );
 
-/** @throws QuorateError `snapshot-invalid`, `cluster-mismatch`, `roster-invalid`: these cannot be accepted. */
+/**
+ * Runs the preflight checks of a restore.
+ * @throws QuorateError `snapshot-invalid`, `cluster-mismatch`, `roster-invalid`, which `--accept` cannot override.
+ */
 export async function runRestorePreflight(
   script: RestoreSnapshotScript,
   run: PreflightContext,
@@ -48,7 +51,7 @@ async function checkEmptyPeer(
     return [
       failedCheck(
         'all-sealed',
-        `the cluster is still running; unsealed: ${open.join(', ')}`,
+        `the cluster is still running (unsealed peers: ${open.join(', ')})`,
         "To replace the running cluster's data, add --in-place. If it has lost its Raft quorum, stop these servers first.",
       ),
     ];
@@ -99,7 +102,7 @@ async function checkInPlace(
   return [...checkPeersReachable(surveys), ...findings];
 }
 
-/** Whether the snapshot may be from before a rotation of the unseal shares, so that every peer seals itself. */
+/** Reports whether the snapshot may predate a rotation of the unseal shares, in which case every peer seals itself. */
 export const needsForcedRestore = (snapshot: SnapshotMetadata, live: SnapshotMetadata): boolean =>
   snapshot.seal === 'shamir' && live.seal === 'shamir' && snapshot.keyId !== live.keyId;
 

@@ -41,7 +41,7 @@ function waitForAll(
   );
 }
 
-/** The other peers join the restored one, or are unsealed again, and catch up. */
+/** Joins the other peers to the restored cluster, unseals them and waits until they have caught up. */
 export function rejoinRaftPeersStep(
   plan: SnapshotRestorePlan,
   { isInPlace }: { readonly isInPlace: boolean },
@@ -94,8 +94,8 @@ async function startPeer(run: CeremonyContext, peer: Peer, hasData: boolean): Pr
 }
 
 /**
- * Restarts the sealed peers that want another number of shares than the snapshot has. A server keeps the numbers from
- * before a restore in memory, and a peer with `retry_join` may have begun to join the throwaway cluster.
+ * Restarts the sealed peers whose share count or threshold differs from the snapshot's. A server caches these values
+ * from before a restore, and a peer with `retry_join` may have begun to join the temporary cluster.
  */
 export async function restartPeersWithStaleSealConfig(
   run: CeremonyContext,
@@ -117,7 +117,7 @@ export async function restartPeersWithStaleSealConfig(
   }
 }
 
-/** Gives the snapshot's shares to every sealed peer. */
+/** Submits the snapshot's shares to every sealed peer. */
 export async function unsealRestoredPeers(
   run: CeremonyContext,
   plan: SnapshotRestorePlan,

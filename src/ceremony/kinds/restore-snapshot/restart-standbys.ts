@@ -19,13 +19,14 @@ import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../restart/script.ts';
 import { type SnapshotRestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/snapshot-restore-plan.ts';
 
 /**
- * Whether standbys must be restarted after a restore in place. OpenBao's serve reads since 2.5, and go on using the mounts
- * and policies from before the restore (2.7.2): they hand out secrets that the restored policies deny.
+ * Reports whether standbys must be restarted after an in-place restore. Since 2.5, OpenBao standbys serve reads, and
+ * they keep the mounts and policies from before the restore (2.7.2), so they return secrets that the restored policies
+ * deny.
  */
 export const needsStandbyRestart = ({ flavour, version }: SealStatus, { peers }: CeremonyCluster): boolean =>
   flavour === 'openbao' && !isVersionOlderThan(version, '2.5') && peers.length > 1;
 
-/** Needs no login, because the restore may have replaced it. */
+/** Restarts OpenBao's standbys one at a time. Uses no token, because the restore may have invalidated it. */
 export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemoryShares): CeremonyStep {
   return {
     id: 'standbys',
@@ -60,7 +61,7 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
   };
 }
 
-/** This ceremony unseals peers only after the upload, and a peer loads its mounts and policies when it is unsealed. */
+/** Reports whether this ceremony unsealed the peer after the upload, which reloaded its mounts and policies. */
 function wasSealed({ events }: CeremonyContext, { name, unsealPath }: Peer): boolean {
   const upload = events.findLastIndex((one) => one.event === 'check' && one.code === SNAPSHOT_UPLOAD_CHECK);
   return filterRecordLines(events.slice(upload), 'share.accepted').some(

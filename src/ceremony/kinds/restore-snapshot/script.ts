@@ -10,9 +10,9 @@ export const restoreSnapshotScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-snapshot'),
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
   ...SNAPSHOT_SCRIPT_FIELDS,
-  /** Replaces the data of the cluster that serves now. Otherwise the snapshot goes into an empty peer. */
+  /** Replaces the running cluster's data. Otherwise the snapshot is restored to an empty peer. */
   'in-place': v.optional(v.boolean(), false),
-  /** The peer that starts empty; the cluster's first one by default. */
+  /** The peer that starts empty. Default: the cluster's first peer. */
   'peer': v.optional(peerNameSchema),
   /** Whether the other peers join in this ceremony. */
   'join': v.optional(v.boolean(), true),

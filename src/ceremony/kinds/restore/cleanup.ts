@@ -13,15 +13,15 @@ const ROOT_TOKENS_CHECK = 'root-tokens';
 
 interface CleanupOptions {
   readonly title: string;
-  /** Whether the source's roster may replace the cluster's. Default: it may. */
+  /** Reports whether the snapshot's roster may replace the cluster's. Default: true. */
   readonly mayReplaceRoster?: (run: CeremonyContext) => Promise<boolean>;
-  /** What people must know about the restored cluster. */
+  /** Returns notes about the restored cluster for the participants. */
   readonly notes: (run: CeremonyContext) => Promise<readonly string[]>;
-  /** Each removes something that came back with the snapshot. A failure is reported, and stops nothing. */
+  /** Tasks that remove state restored with the snapshot. A failure is reported but does not stop the step. */
   readonly cleanUps: readonly ((run: CeremonyContext, session: PeerSession) => Promise<void>)[];
 }
 
-/** What came back with the snapshot and should not have, and what did not come back. */
+/** Saves the snapshot's roster, shows the notes, runs the clean-up tasks and counts the restored root tokens. */
 export function postRestoreCleanupStep(
   plan: SnapshotRestorePlan,
   { title, notes, cleanUps, mayReplaceRoster }: CleanupOptions,
@@ -33,7 +33,7 @@ export function postRestoreCleanupStep(
     done: (run) => findRecordedChecks(run.events, ROOT_TOKENS_CHECK).length > 0,
     async run(run) {
       const { roster } = await plan.source(run);
-      // quorate.yaml may name the roster of later shares.
+      // quorate.yaml may name the roster of a later generation.
       if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false)
         await saveRosterInRecordFolder(run, roster);
       for (const text of await notes(run)) await recordAndShowNote(run, text);
@@ -81,7 +81,7 @@ async function recordTokens(
   for (const { accessor } of tokens ?? []) run.people.say(`    accessor ${accessor}`);
 }
 
-/** The cluster is open again: what this login may not do is said, and stops nothing. */
+/** Runs `work`, and reports a failure without throwing: the cluster is already restored and unsealed. */
 async function attempt<T>(run: CeremonyContext, work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await work();

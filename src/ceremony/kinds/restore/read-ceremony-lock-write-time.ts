@@ -7,7 +7,7 @@ import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
 const REQUEST_TIMEOUT_MS = 10_000;
 
 /**
- * Returns when the ceremony lock's entry was last written, by the server's clock; undefined if there is none.
+ * Returns the time of the ceremony lock's last write, by the server's clock, or undefined if it has no entry.
  * @throws QuorateError `denied`, `sealed`, `server-error`.
  */
 export async function readCeremonyLockTimestamp(session: PeerSession): Promise<string | undefined> {

@@ -25,8 +25,9 @@ const START_TIMEOUT_MS = 60_000;
 const MAX_PROMPTS = 5;
 
 /**
- * Only a restart drops the throwaway key from the peer's memory (OpenBao 2.7.2: its seal status stays until then). Where
- * it then still is the throwaway peer, which the records of earlier versions may hide, `unsealRestartedPeer` is done anew.
+ * Restarts the peer, the only way to drop the temporary key from its memory (OpenBao 2.7.2 keeps its seal status until
+ * then). Repeats the `bringBack` steps if the peer then still has the temporary data, which records of earlier versions
+ * may not show.
  */
 export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
   return {
@@ -59,11 +60,14 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
   };
 }
 
-/** Has the peer restarted. @returns false when what opened itself is another cluster than the snapshot's. */
+/**
+ * Has the peer restarted.
+ * @returns false if it auto-unseals with a cluster ID other than the snapshot's.
+ */
 async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   const { clusterId } = await plan.source(run);
-  // It seals itself for some seconds when it takes the snapshot, which must not pass for the restart.
+  // The peer seals itself for a few seconds while it applies the snapshot. Do not mistake that for the restart.
   await waitForActivePeer(run);
   await restartAndAwaitAutoUnseal(run, peer, plan.restartCommand);
   await requireActivePeer(run);
@@ -72,8 +76,9 @@ async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Prom
 }
 
 /**
- * Has the peer restarted where it was not yet. @returns false when it then has the throwaway seal.
- * @throws QuorateError `not-ready` when it has neither.
+ * Has the peer restarted, unless it already has the snapshot's seal.
+ * @returns false if it comes back with the temporary seal.
+ * @throws QuorateError `not-ready` if it has neither.
  */
 async function hasOldSeal(
   run: CeremonyContext,
@@ -98,7 +103,7 @@ async function hasOldSeal(
   });
 }
 
-/** What it says of its seal as soon as it is there again. */
+/** Returns the peer's seal status as soon as it responds, or undefined after the timeout. */
 function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<SealStatus | undefined> {
   const look = (): Promise<SealStatus | undefined> => tryFetchSealStatus(peer, { signal, timeout: STATUS_TIMEOUT_MS });
   return pollUntil(look, (seal) => seal !== undefined, {
@@ -121,7 +126,7 @@ async function whyNotOldSeal(
   return `${peer.name} expects ${formatThresholdAndShareCount(seal)} shares, not ${formatThresholdAndShareCount(quorum)}`;
 }
 
-/** The old shares, each compared with the roster before it is sent. */
+/** Unseals the peer with the snapshot's shares, checking each against the roster before it is sent. */
 export function unsealRestoredPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'unseal',
@@ -147,13 +152,13 @@ export function unsealRestoredPeerStep(plan: SnapshotRestorePlan): CeremonyStep 
   };
 }
 
-/** It is the cluster that was lost, and not another that these shares happen to open. */
+/** Verifies that the restored cluster is the original, and not another that the same shares unseal. */
 export function verifyClusterIdStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'identity',
     title: 'verify that the peer reports the original cluster id',
     who: 'administrator',
-    // Asked anew in each session: it costs one look.
+    // Repeated in every session: the check is cheap.
     done: () => false,
     async run(run) {
       const { roster = run.roster, clusterId } = await plan.source(run);

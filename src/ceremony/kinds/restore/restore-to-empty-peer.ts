@@ -24,14 +24,14 @@ import { pollUntil } from '../../../core/retry.ts';
 
 const OLD_DATA_FIELD = 'where the old data folders are';
 
-/** How often a snapshot is sent to a peer that took it and then did not apply it. */
+/** Maximum uploads to a peer that accepts the snapshot but does not apply it. */
 const MAX_UPLOADS = 3;
 const REQUEST_TIMEOUT_MS = 5000;
 /** `retry_join` tries every 2 s. */
 const SELF_JOIN_MS = 6000;
 const POLL_INTERVAL_MS = 500;
 
-/** People lay the old data aside and start one peer with none; quorate sees that it is so. */
+/** Has the operators set the old data aside and start one empty peer, and verifies the result. */
 export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'empty',
@@ -76,7 +76,7 @@ function sizeOf({ size }: SnapshotToRestore): string {
   return size < 1e6 ? 'less than 1 MB' : `${Math.round(size / 1e6)} MB`;
 }
 
-/** What is still in the way of an empty cluster of one peer. */
+/** Returns the reason why the cluster is not yet a single empty peer, or undefined if it is. */
 async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
   const peer = selectRestorePeer(run, plan);
   const { opensItself } = await plan.source(run);
@@ -96,7 +96,7 @@ async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Pro
     : `${peer.name} is initialised (${own?.state ?? 'unknown'}): its data folder was not empty`;
 }
 
-/** A cluster that lives for some seconds, so that it can be told to become the old one. */
+/** Initialises a temporary cluster, because only an initialised server accepts a snapshot. */
 export function initialiseEmptyPeerStep(
   plan: SnapshotRestorePlan,
   throwaway: TemporaryInitForRestore,
@@ -121,8 +121,9 @@ export function initialiseEmptyPeerStep(
 }
 
 /**
- * With auto-unseal, empty peers that have `retry_join` join the throwaway cluster by themselves. A restore into such a
- * cluster left peers behind that never caught up, voters too (OpenBao 2.7.2, Vault 2.0.1).
+ * Throws if another peer has joined the temporary cluster, as empty peers with auto-unseal and `retry_join` do
+ * automatically. A restore to such a cluster left peers, including voters, that never caught up (OpenBao 2.7.2, Vault
+ * 2.0.1).
  * @throws QuorateError `not-ready`.
  */
 async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
@@ -135,14 +136,14 @@ async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
   const polling = { timeoutMs: SELF_JOIN_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
-  throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} by itself, before the restore`, {
+  throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} automatically, before the restore`, {
     hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,
   });
 }
 
 const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
-/** The snapshot replaces everything that the peer holds, its seal too. */
+/** Force-restores the snapshot, which replaces all the peer's data, including its seal configuration. */
 export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: TemporaryInitForRestore): CeremonyStep {
   return {
     id: 'restore',
@@ -194,7 +195,7 @@ async function send(
   await run.record({ event: 'request', peer: peer.name, request, expected: { digest }, actual: { digest, size } });
 }
 
-/** Whatever the server made of it: nothing that anybody needs is on that peer. */
+/** Returns the error for a failed upload. Starting over is always safe: the peer holds only temporary data. */
 async function uploadFailedError(run: CeremonyContext, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
   if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
   const { state } = await fetchPeerStatus(peer, { signal: run.signal });

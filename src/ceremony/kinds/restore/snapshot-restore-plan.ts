@@ -7,31 +7,30 @@ import { findRecordedChecks } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { ThresholdAndShareCount } from '../../snapshot/inspect.ts';
 
-/** The snapshot that a restore brings back. */
 export interface SnapshotToRestore {
   readonly path: string;
-  /** `sha256:` and hexadecimal. */
+  /** `sha256:` followed by the hex digest. */
   readonly digest: string;
   /** In bytes. */
   readonly size: number;
   /** RFC 3339. */
   readonly taken: string;
   readonly clusterId: string | undefined;
-  /** It has an auto-unseal seal. */
+  /** True if the snapshot has an auto-unseal seal. */
   readonly opensItself: boolean;
-  /** Of its shares. Undefined only with auto-unseal. */
+  /** The snapshot's threshold and share count. Undefined only with auto-unseal. */
   readonly quorum: ThresholdAndShareCount | undefined;
-  /** Of its shares, where one is known. It becomes the cluster's roster. */
+  /** The roster of the snapshot's shares, if known. It becomes the cluster's roster. */
   readonly roster: Roster | undefined;
   readonly set: ShareSet;
 }
 
-/** How the kinds `restore-snapshot` and `recover` use the steps that they have in common. */
+/** Parameters of the steps that the `restore-snapshot` and `recover` ceremonies share. */
 export interface SnapshotRestorePlan {
-  /** The peer that starts empty; the cluster's first one by default. */
+  /** The peer that starts empty. Default: the cluster's first peer. */
   readonly peer?: string | undefined;
   readonly restartCommand?: string | undefined;
-  /** Whether the servers may be new ones, which run without data and have none to set aside. */
+  /** Whether the servers may be new, with no data to set aside. */
   readonly allowsNewServers: boolean;
   /** Keeps the shares for the peers that are unsealed later. */
   readonly held?: InMemoryShares;
@@ -55,14 +54,17 @@ export function selectRestorePeer(
   });
 }
 
-/** Whether the record says that the snapshot was applied. */
+/** Reports whether the record shows that the snapshot was applied. */
 export const isSnapshotRestored = (run: Pick<CeremonyContext, 'events'>): boolean =>
   findRecordedChecks(run.events, RESTORED).at(-1)?.ok === true;
 
-/** Whether a snapshot has left that the cluster may still apply. */
+/** Reports whether a snapshot was sent that the cluster may still apply. */
 export const isRestorePending = (run: Pick<CeremonyContext, 'events'>): boolean =>
   findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.ok === true;
 
-/** @param ok false where the peer turned out to have been restarted too early, so that the restore begins again. */
+/**
+ * Records the result of a restore.
+ * @param ok false if the peer was restarted too early, so that the restore begins again.
+ */
 export const recordRestoreResult = (run: CeremonyContext, ok: boolean, finding: string): Promise<void> =>
   run.record({ event: 'check', code: RESTORED, ok, finding });

@@ -5,8 +5,8 @@ import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './restart-and-unseal.ts';
 
 /**
- * Returns the steps that restore a snapshot into one empty peer, and unseal it.
- * @param check runs before the peer is initialised, and may refuse.
+ * Returns the steps that restore a snapshot to one empty peer and unseal it.
+ * @param check runs before the peer is initialised, and may throw to stop the restore.
  */
 export function restoreToEmptyPeerSteps(
   plan: SnapshotRestorePlan,

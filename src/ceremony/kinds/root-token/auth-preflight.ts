@@ -18,8 +18,8 @@ const UNCHECKED =
   'the server. The lock, the root tokens and the plan are checked with the root token, before the plan is applied.';
 
 /**
- * The preflight of a root-token ceremony whose login is missing, is refused, or is not a ceremony login.
- * @returns undefined if the ceremony is to use its login.
+ * Runs the preflight of a root-token ceremony whose credentials are missing, rejected or lack ceremony permissions.
+ * @returns undefined if the ceremony should use its credentials.
  */
 export async function runUnauthenticatedPreflight(
   run: PreflightContext,
@@ -56,7 +56,10 @@ export async function runUnauthenticatedPreflight(
   ];
 }
 
-/** @returns why the login fails or may not read the ceremony lock; undefined if it works. */
+/**
+ * Tests the login.
+ * @returns the error if the login fails or cannot read the ceremony lock, otherwise undefined.
+ */
 async function tryLogin(
   run: PreflightContext,
   active: Peer,
@@ -65,7 +68,7 @@ async function tryLogin(
     return await withPeerSession(run, active, (session) =>
       readCeremonyLock(session).then(
         () => undefined,
-        // The preflight with a login reports all other errors.
+        // The authenticated preflight reports all other errors.
         (error: unknown) => {
           rethrowUnexpected(error);
           return isQuorateError(error, 'denied') ? { error, isLoggedIn: true } : undefined;

@@ -7,7 +7,10 @@ import { diffPlanAgainstServer } from '../../plan/diff-against-server.ts';
 import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
-/** Shows and records the comparison of the plan with the server. @returns the first mismatch. */
+/**
+ * Compares the plan with the server, and shows and records the result.
+ * @returns the first mismatch.
+ */
 export async function comparePlanWithServer(
   run: CeremonyContext,
   session: PeerSession,

@@ -11,10 +11,10 @@ const SEVERAL_HSMS =
   'A seal with several HSMs can unseal with its threshold of HSMs, but needs encrypt_min of them to encrypt. Run quorate hsm doctor to see which HSMs respond.';
 
 /**
- * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
- * has the last usable copy of the keys.
- * @returns the name of the peer that was asked.
- * @throws QuorateError `preflight-failed` when the seal fails or cannot be tested.
+ * Verifies that the auto-unseal seal can encrypt. If its HSM or key service is gone, the unsealed peers' memory holds
+ * the last usable copy of the keys.
+ * @returns the name of the tested peer.
+ * @throws QuorateError `preflight-failed` if the seal fails or cannot be tested.
  */
 export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<string> {
   const active = surveys.find(({ state }) => state === 'active');
@@ -27,8 +27,8 @@ export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: reado
   if (trial.result === 'unknown') throw untested(trial.why);
   const risk =
     seal?.type === 'quorate-kms'
-      ? `${SEVERAL_HSMS} If too few respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal it anyway`
-      : `${AUTO_UNSEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
+      ? `${SEVERAL_HSMS} If too few HSMs respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster anyway`
+      : `${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
     `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
@@ -36,7 +36,7 @@ export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: reado
   );
 }
 
-/** A key service that does not answer makes the request time out. */
+/** Tests the seal on one peer. An unresponsive key service makes the request time out. */
 function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof testAutoUnsealEncryption> {
   return withPeerSession(run, peer, testAutoUnsealEncryption).catch((error: unknown) => {
     rethrowUnexpected(error);

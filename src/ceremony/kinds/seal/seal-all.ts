@@ -11,18 +11,18 @@ import {
   fetchPeerStatus,
 } from '../../cluster/peer-status.ts';
 
-/** Vault seals only the active node, so an election follows each. With Raft's default timing one takes up to 10 s. */
+/** Vault seals only the active node, so an election follows each seal. With Raft's defaults, one takes up to 10 s. */
 const ELECTION_MS = 30_000;
-/** OpenBao needs no election. */
+/** Shorter, because OpenBao needs no election. */
 const RETRY_MS = 15_000;
 const POLL_INTERVAL_MS = 500;
 /**
- * One that has stopped leading since it started now and then never answers a seal, nor anything after it (OpenBao 2.7.2).
- * The others must not stay open for it.
+ * A peer that has lost leadership since it started sometimes hangs on a seal request and all later requests (OpenBao
+ * 2.7.2). It must not delay sealing the others.
  */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Logins on all peers, made while a leader is there that can make them. */
+/** Logs in to every unsealed peer, while there is still a leader to issue tokens. */
 export async function logInToAllPeers(run: CeremonyContext): Promise<ReadonlyMap<Peer, PeerSession>> {
   const sessions = new Map<Peer, PeerSession>();
   for (const { peer } of (await surveySeals(run)).filter(isPeerUnsealed)) {
@@ -37,9 +37,9 @@ export async function logInToAllPeers(run: CeremonyContext): Promise<ReadonlyMap
 }
 
 /**
- * Standbys first, the leader last: no election comes in between (OpenBao 2.7.2 seals standbys). A standby of Vault
- * refuses (`vault cannot seal when in standby mode`): it is tried again when it leads, or stopped by hand where too few
- * peers are left to elect it.
+ * Seals the standbys first and the leader last, which avoids elections (OpenBao 2.7.2 can seal standbys). A Vault
+ * standby refuses (`vault cannot seal when in standby mode`): it is retried once it is active, or stopped manually if
+ * too few peers remain to elect it.
  */
 export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<Peer, PeerSession>): Promise<void> {
   let [openBefore, sealedOneAt] = [Infinity, Date.now()];
@@ -84,7 +84,9 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
   }
 }
 
-/** During an election a peer may answer its health or its leader with an error. Its seal status still tells that it is unsealed. */
+/**
+ * Fetches the peers' states, falling back to the seal status: health and leader requests may fail during an election.
+ */
 async function surveySeals(run: CeremonyContext): Promise<readonly PeerStatus[]> {
   const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
   return Promise.all(
@@ -96,7 +98,7 @@ async function surveySeals(run: CeremonyContext): Promise<readonly PeerStatus[]>
   );
 }
 
-/** How many peers no call can seal: on Vault with Raft, the standbys that are left when the majority is sealed. */
+/** Counts the peers that the API cannot seal: on Vault with Raft, the standbys left after a majority is sealed. */
 export function countStandbysThatCannotBeSealed(surveys: readonly PeerStatus[]): number {
   const isVaultOnRaft = surveys.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
   return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
@@ -104,10 +106,10 @@ export function countStandbysThatCannotBeSealed(surveys: readonly PeerStatus[]):
 
 async function stopByHand(run: CeremonyContext, standbys: readonly PeerStatus[]): Promise<void> {
   for (const { peer, seal } of standbys) {
-    // A restart would unseal it again.
+    // With auto-unseal, a restart would unseal the peer again.
     const action = seal?.recoverySeal === true ? 'stop' : 'restart';
     await promptUntilManualStepVerified(run, {
-      say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, because Vault cannot seal a standby and too few peers are left to elect it.`,
+      say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, because Vault cannot seal a standby, and too few peers are left to elect a new active node.`,
       task: { action, peer: peer.name },
       why: async () =>
         isPeerUnsealed(await fetchPeerStatus(peer, { signal: run.signal }))
@@ -117,7 +119,10 @@ async function stopByHand(run: CeremonyContext, standbys: readonly PeerStatus[])
   }
 }
 
-/** @returns why the peer did not, or undefined; a lost reply is settled by what the peer says of itself afterwards. */
+/**
+ * Seals one peer. The caller checks its status afterwards, in case the response was lost.
+ * @returns the reason for a failure, or undefined.
+ */
 async function sealPeer(run: CeremonyContext, session: PeerSession): Promise<string | undefined> {
   const { peer } = session;
   try {
@@ -150,7 +155,9 @@ async function recordPeers(run: CeremonyContext, peers: readonly { peer: string;
   run.people.say(`${names}: unreachable, and may still be unsealed. Stop the server process.`);
 }
 
-/** A full audit disk blocks sealing too (OpenBao 2.7.2: 500 `failed to audit request`): then only ending it helps. */
+/**
+ * A full audit disk also blocks sealing (OpenBao 2.7.2: 500 `failed to audit request`); only stopping the server helps.
+ */
 function stillUnsealedError(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
   const named = left.map(({ peer, why }) => `${peer} (${why})`).join('; ');
   return new QuorateError('not-ready', `not sealed: ${named}`.slice(0, 390), {

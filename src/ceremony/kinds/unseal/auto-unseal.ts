@@ -12,7 +12,10 @@ export function printAutoUnsealNotice(run: CeremonyContext, peers: readonly Seal
   );
 }
 
-/** The error for auto-unseal peers that are still sealed. @param left what became of the shares, if any were given. */
+/**
+ * Returns the error for auto-unseal peers that are still sealed.
+ * @param left the unseal failures, if any shares were submitted.
+ */
 export function autoUnsealFailedError(peers: readonly SealedPeer[], left: readonly UnsealFailure[] = []): QuorateError {
   const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
   const failures = left.filter(({ cause }) => cause === 'seal-failure');

@@ -3,19 +3,19 @@ import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import type { UnsealFailure } from '../../unseal/peer-unseal-state.ts';
 
-/** Gives shares to what is sealed in one cluster or namespace. */
+/** Unseals the sealed peers of one cluster or namespace. */
 type Open = (run: CeremonyContext) => Promise<readonly UnsealFailure[]>;
 
-/** Parents before what lies in them: a namespace in a sealed one can be neither seen nor unsealed. */
+/** Sorts parents first: a namespace inside a sealed one can be neither seen nor unsealed. */
 function parentsFirst(namespaces: readonly string[]): readonly string[] {
   const depth = (path: string): number => path.split('/').length;
   return namespaces.toSorted((one, other) => depth(one) - depth(other));
 }
 
 /**
- * Unseals namespaces of an unsealed cluster, one after the other, each with its own custodians. One that cannot be
- * unsealed does not stop the others.
- * @returns those that are not wholly unsealed, and why.
+ * Unseals the namespaces of an unsealed cluster in turn, each with its own custodians. A failure in one namespace does
+ * not stop the others.
+ * @returns the namespaces that are not fully unsealed, each with the reason.
  */
 export async function unsealNamespaces(
   run: CeremonyContext,
@@ -58,7 +58,7 @@ async function enter(run: CeremonyContext, namespace: string): Promise<CeremonyC
   if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot unseal namespaces');
   const { roster: _, ...rest } = run;
   const place = await run.enter(namespace);
-  // Without a roster it is not the cluster's custodians who are asked by name.
+  // If the namespace has no roster, do not prompt with the names of the cluster's custodians.
   const holders = place.roster?.shares.map(({ holder }) => holder) ?? [];
   const nextShare: CeremonyContext['people']['nextShare'] = (request) => run.people.nextShare({ holders, ...request });
   return {
