@@ -3,14 +3,14 @@ import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
 import { authSchema, filePathSchema, resolveAuthFilePaths } from './auth-methods.ts';
 
-/** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
+/** Schema of the `watch` section of `quorate.yaml`: audit logs, alert destination, custom rules and exceptions. */
 
 const text = v.pipe(v.string(), v.minLength(1));
 const name = v.pipe(
   v.string(),
   v.regex(/^[a-z][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
 );
-/** A date, which means its first moment in UTC, or a date and time. */
+/** A date and time, or a date alone, which means midnight UTC. */
 const time = v.pipe(
   v.string(),
   v.regex(
@@ -19,10 +19,10 @@ const time = v.pipe(
   ),
   v.check((one) => !Number.isNaN(Date.parse(one)), 'expected a valid calendar date'),
 );
-/** As in a policy: `+` is one part of a path, and `*` anything. */
+/** An API path pattern. As in a policy, `+` matches one path segment and `*` matches anything. */
 const apiPath = v.pipe(v.string(), v.regex(/^[^\s*]+(?:\*[^\s*]*){0,3}$/, 'expected a path such as kv/data/payroll/*'));
 
-/** As audit logs name them. */
+/** Operation names, as they appear in audit logs. */
 const operation = v.picklist(['read', 'list', 'create', 'update', 'patch', 'delete']);
 
 const oneOrMore = <T extends string>(item: v.GenericSchema<string, T>) =>
@@ -34,9 +34,9 @@ const oneOrMore = <T extends string>(item: v.GenericSchema<string, T>) =>
   );
 
 const exception = v.strictObject({
-  /** The rules that are silent. */
+  /** Names of the rules to silence. */
   rules: v.pipe(v.array(name), v.minLength(1)),
-  /** Words of the alert, such as a path in it. */
+  /** Text that the alert must contain, such as a path. */
   about: v.optional(text),
   path: v.optional(oneOrMore(apiPath)),
   operation: v.optional(oneOrMore(operation)),
@@ -61,7 +61,7 @@ const rule = v.strictObject({
 
 export const auditWatchSchema = v.strictObject({
   'logs': v.optional(v.array(filePathSchema), []),
-  /** How to log in, to be told of API keys that are about to expire; all else needs no login. */
+  /** Auth settings for alerts on expiring API keys. No other check needs a token. */
   'auth': v.optional(authSchema),
   'alertmanager': v.optional(
     v.strictObject({
@@ -70,13 +70,13 @@ export const auditWatchSchema = v.strictObject({
         v.regex(/^https?:\/\/[^\s?#@]+$/, 'expected an address such as http://127.0.0.1:9093'),
       ),
       'ca': v.optional(filePathSchema),
-      /** For a proxy in front of it that wants one. */
+      /** Bearer token for an authenticating proxy in front of Alertmanager. */
       'token-file': v.optional(filePathSchema),
     }),
   ),
-  /** Where people find docs/watch.md; `#` and the rule's name are put behind it. */
+  /** URL of docs/watch.md. Alerts link to it with `#` and the rule's name appended. */
   'manual': v.optional(v.pipe(v.string(), v.regex(/^[^\s#]+$/, 'expected a URL without a # fragment'))),
-  /** How many spikes that are none people accept: with more of them, more is found. */
+  /** Accepted number of false spike alerts per month. A higher value makes detection more sensitive. */
   'false-alarms-a-month': v.optional(v.pipe(v.number(), v.minValue(0.01), v.maxValue(1000)), 1),
   'exceptions': v.optional(v.array(exception), []),
   'rules': v.optional(
@@ -95,7 +95,7 @@ export type AuditWatchConfig = v.InferOutput<typeof auditWatchSchema>;
 export type AlertSuppressionRule = AuditWatchConfig['exceptions'][number];
 export type CustomAlertRule = AuditWatchConfig['rules'][number];
 
-/** The same with its files named absolutely; relative ones start from `folder`. */
+/** Returns `watch` with relative file paths resolved against `folder`. */
 export function resolveAuditWatchFilePaths(watch: AuditWatchConfig, folder: string): AuditWatchConfig {
   const { logs, auth, alertmanager, ...rest } = watch;
   const absolute = {

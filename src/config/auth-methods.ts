@@ -21,7 +21,7 @@ export const filePathSchema = v.pipe(
 const text = v.pipe(v.string(), v.regex(/^[\x21-\x7e]{1,256}$/, 'expected printable ASCII without spaces'));
 const variable = v.pipe(v.string(), v.regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, 'expected an environment variable name'));
 
-/** Where Kubernetes puts the token of a pod's own service account. */
+/** Path at which Kubernetes mounts the pod's service account token. */
 const SERVICE_ACCOUNT_TOKEN = '/var/run/secrets/kubernetes.io/serviceaccount/token';
 
 const exactlyOne = (...values: readonly unknown[]): boolean =>
@@ -33,7 +33,7 @@ const approle = v.pipe(
     'mount': v.optional(mount, 'approle'),
     'role-id': text,
     'secret-id-file': v.optional(filePathSchema),
-    /** A file with a wrapping token, which opens once. */
+    /** A file with a single-use wrapping token. */
     'wrapped-secret-id-file': v.optional(filePathSchema),
   }),
   v.check(
@@ -47,9 +47,9 @@ const jwt = v.pipe(
     'method': v.literal('jwt'),
     'mount': v.optional(mount, 'jwt'),
     'role': name,
-    /** The token of the GitHub job, made for this audience. */
+    /** Audience for which to request the GitHub Actions job's OIDC token. */
     'github-audience': v.optional(text),
-    /** A variable that holds the token, as GitLab's `id_tokens` makes. */
+    /** An environment variable that holds the JWT, such as one set by GitLab's `id_tokens`. */
     'variable': v.optional(variable),
     'file': v.optional(filePathSchema),
   }),
@@ -63,9 +63,9 @@ const cert = v.pipe(
   v.strictObject({
     method: v.literal('cert'),
     mount: v.optional(mount, 'cert'),
-    /** Without one the server looks through all of them. */
+    /** If omitted, the server tries all roles. */
     role: v.optional(name),
-    /** PEM; without them the client certificate of the cluster, or of the environment. */
+    /** PEM files. Default: the client certificate from the cluster's settings or the environment. */
     certificate: v.optional(filePathSchema),
     key: v.optional(filePathSchema),
   }),
@@ -75,7 +75,7 @@ const cert = v.pipe(
   ),
 );
 
-/** How to log in: `auth` in `quorate.yaml`, and what `--login` says in one line. */
+/** Auth settings, from `auth` in `quorate.yaml` or from `--login`. */
 export const authSchema = v.variant('method', [
   v.strictObject({ method: v.literal('token') }),
   v.strictObject({ method: v.literal('token-file'), file: filePathSchema }),
@@ -103,7 +103,7 @@ export type AuthMethodSettings<M extends AuthMethod> = Extract<AuthSettings, { r
 
 const FILES = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
 
-/** The same with its files named absolutely; relative ones start from `folder`. */
+/** Returns `auth` with relative file paths resolved against `folder`. */
 export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSettings {
   const absolute: Record<string, unknown> = { ...auth };
   for (const key of FILES) {
@@ -114,9 +114,10 @@ export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSe
 }
 
 /**
- * `jwt,role=ci,github-audience=https://vault.example`: a method, and its settings as `quorate.yaml` names them.
- * @param option by which it was given.
- * @throws QuorateError `usage`. Values are not quoted: somebody may put a secret there.
+ * Parses an auth method and its settings, such as `jwt,role=ci,github-audience=https://vault.example`. The settings
+ * have the same names as in `quorate.yaml`.
+ * @param option the option's name, for error messages.
+ * @throws QuorateError `usage`. The message never quotes a value, which could be a secret.
  */
 export function parseLoginOption(line: string, folder: string, option = '--login'): AuthSettings {
   const [method = '', ...parts] = line.split(',');

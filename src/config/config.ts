@@ -10,7 +10,7 @@ import { parseYamlDocument } from '../core/documents/yaml.ts';
 import { auditWatchSchema, resolveAuditWatchFilePaths } from './audit-watch.ts';
 import { hasUniqueMpcNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 
-/** The name that is looked for in the working folder when no `--config` is given. */
+/** Name of the file to load from the working folder when `--config` is not given. */
 export const CONFIG_FILE = 'quorate.yaml';
 
 const name = v.pipe(
@@ -64,9 +64,9 @@ const clusterEntries = v.strictObject({
   'namespace': v.optional(v.pipe(v.string(), v.minLength(1))),
   'auth': v.optional(authSchema, { method: 'token' }),
   'roster': v.optional(filePathSchema),
-  /** As `quorate status` shows it: another cluster under the same addresses is then refused. */
+  /** The ID shown by `quorate status`. If set, a different cluster at the same addresses is rejected. */
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid('expected a cluster ID, as shown by quorate status'))),
-  /** Those that have seals of their own, and the rosters of their shares. */
+  /** Sealable namespaces, and the rosters of their shares. */
   'namespaces': v.optional(
     v.pipe(
       v.array(v.strictObject({ path: namespacePathSchema, roster: v.optional(filePathSchema) })),
@@ -91,7 +91,7 @@ const cluster = v.pipe(
       kubernetes?.['accept-plaintext'] !== true || (ca ?? certificate ?? kubernetes['server-name']) === undefined,
     'accept-plaintext turns TLS off, and cannot be combined with ca, client-certificate or server-name',
   ),
-  // The peers of a cluster in Kubernetes are found when a command connects to it.
+  // The peers of a Kubernetes cluster are discovered when a command connects.
   v.transform(({ peers = [], ...rest }) => ({ peers, ...rest })),
 );
 
@@ -101,7 +101,7 @@ const policy = v.strictObject({
   'smallest-threshold': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 2),
   'largest-clock-skew-seconds': v.optional(whole, 5),
   'shortest-key-validity-days': v.optional(whole, 365),
-  /** How long a question waits for its answer before the ceremony is given up; 0: for ever. */
+  /** How long a prompt waits for an answer before the ceremony is aborted. 0 means no limit. */
   'longest-wait-minutes': v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(10_000)), 240),
 });
 
@@ -122,9 +122,9 @@ export const configSchema = v.pipe(
       ),
       {},
     ),
-    /** The names of each person who has several, for the separation proof. */
+    /** Groups of names that belong to the same person, for the separation proof. */
     people: v.optional(v.array(v.pipe(v.array(v.pipe(v.string(), v.minLength(1))), v.minLength(2))), []),
-    /** The proxies in front of each cluster that has some, by its name. */
+    /** HAProxy settings, by cluster name. */
     edge: v.optional(v.record(name, edgeProxySchema), {}),
     watch: v.optional(auditWatchSchema, {}),
     records: v.optional(filePathSchema, 'records'),
@@ -145,15 +145,15 @@ export type WalletConfig = v.InferOutput<typeof wallet>;
 export type CeremonyPolicy = v.InferOutput<typeof policy>;
 
 export interface Config extends v.InferOutput<typeof configSchema> {
-  /** The file it came from, and the folder that its relative paths start from. */
+  /** The config file, and the folder against which its relative paths are resolved. */
   readonly file: string;
   readonly folder: string;
   readonly text: string;
 }
 
 /**
- * Reads and checks `quorate.yaml`.
- * @throws QuorateError `file-missing`, `file-invalid`, or `document-invalid` with every fault at once.
+ * Reads and validates `quorate.yaml`.
+ * @throws QuorateError `file-missing`, `file-invalid`, or `document-invalid` listing all errors.
  */
 export async function loadConfig(file: string): Promise<Config> {
   const text = await readTextFile(file);
@@ -170,7 +170,7 @@ export async function loadConfig(file: string): Promise<Config> {
   return { ...config, clusters, wallets, watch, records, file: resolve(file), folder, text };
 }
 
-/** The config that `--config` names, else `quorate.yaml` in `cwd`, else undefined. */
+/** Loads the file given with `--config`, or else `quorate.yaml` in `cwd`. Returns undefined if there is neither. */
 export async function findConfig(cwd: string, named?: string): Promise<Config | undefined> {
   if (named !== undefined) return loadConfig(resolve(cwd, named));
   const file = join(cwd, CONFIG_FILE);
@@ -178,7 +178,7 @@ export async function findConfig(cwd: string, named?: string): Promise<Config | 
 }
 
 /**
- * The cluster that is meant: the named one, or the only one.
+ * Returns the named cluster, or the only cluster if no name is given.
  * @throws QuorateError `cluster-unknown`.
  */
 export function chooseCluster(

@@ -4,7 +4,7 @@ import { cidrSchema } from '../core/cidr.ts';
 import { DURATION_PATTERN } from '../core/duration.ts';
 import { filePathSchema } from './auth-methods.ts';
 
-/** What `quorate.yaml` says of the proxies in front of a cluster's servers. */
+/** Schema of the `edge` section of `quorate.yaml`: the proxies in front of a cluster's servers. */
 
 const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const most = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(1_000_000));
@@ -16,9 +16,9 @@ const host = v.pipe(
   v.string(),
   v.regex(/^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$|^[0-9A-Fa-f:]{2,39}$/, 'expected a host name or IP address'),
 );
-/** As a configuration of HAProxy or of a server can hold it. */
+/** A file path that needs no quoting in HAProxy or Vault configuration. */
 const file = v.pipe(v.string(), v.regex(/^[\w./+@-]+$/, 'expected a path without spaces or special characters'));
-/** Of the servers' API, without `/v1/`; a star at its end stands for anything. */
+/** A Vault API path without `/v1/`. A trailing `*` matches anything. */
 const apiPath = v.pipe(
   v.string(),
   v.regex(/^[\w.-]+(?:\/[\w.-]+)*(?:\/?\*)?$/, 'expected a path such as auth/approle'),
@@ -27,7 +27,7 @@ const apiPath = v.pipe(
 const limit = (perMinute: number) =>
   v.optional(
     v.strictObject({
-      /** Requests of one node in a minute. */
+      /** Requests per node per minute. */
       'per-node': v.optional(most, perMinute),
       'paths': v.optional(v.array(apiPath)),
     }),
@@ -47,16 +47,16 @@ const codes = v.optional(
   ),
 );
 
-/** Whom the proxies refuse: networks in files that something else keeps up to date. */
+/** Blocklists and country rules. Their files are kept up to date outside quorate. */
 const refuse = v.strictObject({
   lists: v.optional(v.record(listName, v.strictObject({ file: filePathSchema, oldest: oldest('2d') })), {}),
   countries: v.optional(
     v.pipe(
       v.strictObject({
-        /** In MaxMind's format. */
+        /** A database in MaxMind's format. */
         database: filePathSchema,
         oldest: oldest('60d'),
-        /** All others, as far as an address has a country. */
+        /** Blocks all other countries. Addresses with no known country are allowed. */
         only: codes,
         not: codes,
       }),
@@ -71,19 +71,19 @@ const refuse = v.strictObject({
 /** The frontend that terminates TLS. Each file's path is on the machine that reads it. */
 const clients = v.strictObject({
   'port': v.optional(port, 8300),
-  /** Of the proxies: their certificate and its key in one file, and who issues those of the clients. */
+  /** On the proxies: their certificate and key in one file, and the CA that issues client certificates. */
   'certificate': v.optional(file, '/etc/haproxy/quorate/edge.pem'),
   'authority': v.optional(file, '/etc/haproxy/quorate/clients-ca.pem'),
-  /** With these the proxies speak to the servers. */
+  /** On the proxies: the CA and client certificate for connections to the servers. */
   'servers-authority': v.optional(file, '/etc/haproxy/quorate/servers-ca.pem'),
   'proxy-certificate': v.optional(file, '/etc/haproxy/quorate/proxy.pem'),
-  /** Of the servers: who issued `proxy-certificate`. */
+  /** On the servers: the CA that issued `proxy-certificate`. */
   'proxies-authority': v.optional(file, '/opt/openbao/tls/proxies-ca.pem'),
-  /** What may be asked for besides logins, credentials, and a program's own token and leases. */
+  /** Paths to allow in addition to logins, credentials, and a client's own token and leases. */
   'paths': v.optional(v.array(apiPath), []),
 });
 
-/** Where the servers are pods. */
+/** Selects the servers' pods, if they run in Kubernetes. */
 const pods = v.strictObject({
   namespace: v.pipe(
     v.string(),
@@ -101,36 +101,36 @@ const pods = v.strictObject({
 export const edgeProxySchema = v.strictObject({
   /** The addresses from which the proxies reach the servers. */
   'proxies': v.optional(v.array(ip), []),
-  /** Where the proxies listen; without it on all their addresses. */
+  /** The address on which the proxies listen. Default: all addresses. */
   'listen': v.optional(ip),
   /** The port of the frontend to the active node. */
   'leader-port': v.optional(port),
-  /** Where each peer is behind the proxies. Then the addresses of the cluster's peers are those of the frontends. */
+  /** Backend address of each peer. If set, the addresses in the cluster's `peers` are those of the frontends. */
   'servers': v.optional(
     v.record(
       v.string(),
       v.strictObject({
         'address': host,
-        /** Of the listener for the proxies. */
+        /** The port of the listener for the proxies. */
         'port': v.optional(port, 8210),
-        /** Of its own listener, which only the other peers may reach. */
+        /** The port of the peer's regular listener, which only the other peers may reach. */
         'own-port': v.optional(port, 8200),
         /** The port of the listener for the `clients` frontend. */
         'clients-port': v.optional(port, 8220),
       }),
     ),
   ),
-  /** The servers' certificate and its key, as they find them. */
+  /** Paths of the servers' certificate and key, on the servers. */
   'tls-certificate': v.optional(file),
   'tls-key': v.optional(file),
-  /** Who comes, and how many nodes stand behind one address of theirs. */
+  /** Client networks, each with the number of nodes that share one source address. */
   'networks': v.optional(v.array(v.strictObject({ network: cidrSchema, nodes: v.optional(most, 1) }))),
   'pods': v.optional(pods),
   'refuse': v.optional(refuse),
   'clients': v.optional(clients),
   'limits': v.optional(
     v.strictObject({
-      /** New connections of one node in ten seconds, and its open ones. */
+      /** Limit per node, for both new connections in ten seconds and open connections. */
       connections: v.optional(most, 10),
       logins: limit(20),
       credentials: limit(20),

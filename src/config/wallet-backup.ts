@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 
-/** What `quorate.yaml` says about the backup of a node's share: its custodians, and where its copies go. */
+/** Schema of a node's `backup` section in `quorate.yaml`: the custodians, and the folders for the copies. */
 
 const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'expected a path'));
 

@@ -3,13 +3,13 @@ import { cidrSchema } from '../core/cidr.ts';
 import { DURATION_PATTERN } from '../core/duration.ts';
 import { walletBackupSchema, regionNameSchema } from './wallet-backup.ts';
 
-/** What `quorate.yaml` says of wallets: who their nodes are, where each keeps its share, and how it gets there. */
+/** Schema of the `wallets` section of `quorate.yaml`: the nodes, their KV stores and their auth settings. */
 
 const mount = v.pipe(
   v.string(),
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a mount name: letters, digits, dots and dashes'),
 );
-/** Names of wallets, nodes and roles: they become segments of paths, and need no escaping in a policy. */
+/** A wallet, node or role name. These become path segments, and must not need escaping in a policy. */
 export const walletIdentifierSchema = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
@@ -18,7 +18,7 @@ const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
 const duration = v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m'));
 
-/** A namespace, named from the root: `team/a`. */
+/** A namespace path relative to the root namespace, such as `team/a`. */
 export const namespacePathSchema = v.pipe(
   v.string(),
   v.regex(
@@ -28,27 +28,27 @@ export const namespacePathSchema = v.pipe(
 );
 
 const roleCommon = {
-  /** Default: that of the node's `auth`, else what the method is called. */
+  /** Default: the mount in the node's `auth`, or else the method's name. */
   mount: v.optional(mount),
-  /** Default: that of the node's `auth`, else WALLET-NODE. */
+  /** Default: the role in the node's `auth`, or else WALLET-NODE. */
   name: v.optional(walletIdentifierSchema),
-  /** How long a login is good for. */
+  /** TTL of the tokens that the role issues. */
   ttl: v.optional(duration, '10m'),
 };
 
-/** The role that `quorate shares setup` makes for a node to log in with. */
+/** The auth role that `quorate shares setup` creates for a node. */
 const role = v.variant('method', [
   v.strictObject({
     'method': v.literal('approle'),
     ...roleCommon,
-    /** How many logins a secret id is good for; 0: any number. */
+    /** Number of logins per secret ID. 0 means unlimited. */
     'secret-id-uses': v.optional(v.pipe(v.number(), v.integer(), v.minValue(0)), 1),
     'secret-id-ttl': v.optional(duration, '24h'),
   }),
   v.strictObject({
     'method': v.literal('cert'),
     ...roleCommon,
-    /** The node's certificate, or the authority that issued it, in PEM. */
+    /** The node's certificate, or the CA that issued it, in PEM. */
     'certificate': text,
     'common-names': v.optional(texts),
     'dns-names': v.optional(texts),
@@ -71,7 +71,7 @@ const role = v.variant('method', [
 ]);
 
 const program = v.pipe(v.string(), v.regex(/^\/[^\0\n]+$/, 'expected the absolute path of a program'));
-/** A program gets the share only where the file says so: one that was written for public data may log its input. */
+/** The verifier receives the share only with `reads-share`: a program written for public data may log its input. */
 const verifier = v.union([program, v.strictObject({ program, 'reads-share': v.boolean() })]);
 
 const signingKey = v.pipe(
@@ -82,7 +82,7 @@ const signingKey = v.pipe(
   ),
 );
 
-/** A wallet; `auth` is the schema of a login. */
+/** Returns the schema of a wallet. `auth` is the schema of a node's auth settings. */
 export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
   return v.strictObject({
     'threshold': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
@@ -93,19 +93,19 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
           'cluster': mount,
           'namespace': v.optional(namespacePathSchema),
           'mount': v.optional(mount, 'mpc'),
-          /** The public half of its signing key, as `quorate shares enroll` prints it. */
+          /** The node's public signing key, as printed by `quorate shares enroll`. */
           'signing-key': signingKey,
-          /** Keys that were replaced. Each still counts for the epochs up to its last one. */
+          /** Replaced signing keys. Each remains valid for epochs up to its `last-epoch`. */
           'former-signing-keys': v.optional(
             v.array(
               v.strictObject({ 'key': signingKey, 'last-epoch': v.pipe(v.number(), v.integer(), v.minValue(0)) }),
             ),
             [],
           ),
-          /** Where the node and its cluster are. Default: the cluster's name. */
+          /** Region of the node and its cluster. Default: the cluster's name. */
           'region': v.optional(regionNameSchema),
           'backup': v.optional(walletBackupSchema),
-          /** Its root certificate for TLS between the nodes, as `quorate node tls --root` prints it. */
+          /** The node's root certificate for TLS between nodes, as printed by `quorate node tls --root`. */
           'tls-root': v.optional(
             v.pipe(
               v.string(),
@@ -115,16 +115,16 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
               ),
             ),
           ),
-          /** How the node itself logs in; an operator logs in as the cluster says. */
+          /** Auth settings of the node itself. Operators use the cluster's settings. */
           'auth': v.optional(auth),
-          /** Where the node's logins may come from. */
+          /** Networks from which the node may log in. */
           'network': v.optional(v.array(cidrSchema), []),
           'role': v.optional(role),
         }),
       ),
       v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet needs at least two MPC nodes'),
     ),
-    /** Checks public commitments of schemes that quorate does not know. */
+    /** A program that verifies the public commitments of schemes that quorate does not support. */
     'verifier': v.optional(verifier),
     /** The key that owns the funds. An epoch with another key is refused. */
     'public-key': v.optional(
@@ -136,14 +136,14 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
     ),
     /** Accepts that the loss of one node can lose the wallet, and silences the warning. */
     'backup': v.optional(v.literal('none')),
-    /** Whoever is root on a cluster that two nodes share reads the stores of both: said in every report. */
+    /** Allows two nodes to share a cluster, whose root token can read both KV stores. Every report mentions this. */
     'accept-shared-root': v.optional(v.boolean(), false),
   });
 }
 
 /**
- * Whether each name that is made of a wallet's and a node's (policies, roles, namespaces) stands for one thing: `a-b` and
- * `c` make the same as `a` and `b-c`.
+ * Reports whether the policy, role and namespace names derived from wallet and node names are unique. Wallet `a-b` with
+ * node `c` collides with wallet `a` with node `b-c`.
  */
 export function hasUniqueMpcNodeNames(wallets: Readonly<Record<string, { readonly nodes: object }>>): boolean {
   const names = Object.entries(wallets).flatMap(([wallet, { nodes }]) =>
@@ -154,7 +154,7 @@ export function hasUniqueMpcNodeNames(wallets: Readonly<Record<string, { readonl
 
 export type MpcNodeAuthRoleConfig = v.InferOutput<typeof role>;
 
-/** What a node's `auth` may say; which of it depends on the method. */
+/** The fields of a node's `auth`. Which of them apply depends on the method. */
 export interface MpcNodeAuthSettings {
   readonly 'method': string;
   readonly 'mount'?: string | undefined;
@@ -162,15 +162,15 @@ export interface MpcNodeAuthSettings {
   readonly 'role-id'?: string;
 }
 
-/** How a node logs in. */
+/** The auth method, mount and role with which a node logs in. */
 interface NodeLogin {
   readonly method: string;
   readonly mount: string;
-  /** As which role; for AppRole its name, not its id. */
+  /** The role's name. For AppRole, this is not the role ID. */
   readonly role: string;
 }
 
-/** The login of a node of a wallet: as its `role` says, then its `auth`, where that is of the same method. */
+/** Returns a node's auth method, mount and role. Takes each from `role`, or else from `auth` if the methods match. */
 export function resolveMpcNodeAuth(
   wallet: string,
   node: string,
@@ -189,6 +189,6 @@ export function resolveMpcNodeAuth(
   };
 }
 
-/** What a node names itself by to its AppRole: no secret, and the same in its setup and in its unit. */
+/** Returns a node's AppRole role ID. It is not secret, and must be the same in the setup and in the systemd unit. */
 export const resolveMpcNodeAppRoleId = (wallet: string, node: string, auth: MpcNodeAuthSettings | undefined): string =>
   (auth?.method === 'approle' ? auth['role-id'] : undefined) ?? `${wallet}-${node}`;

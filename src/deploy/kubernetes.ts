@@ -20,15 +20,15 @@ import {
 export interface KubernetesOptions extends NodeNetworkOptions {
   /** An image that holds quorate and the node's program. */
   readonly image: string;
-  /** The role of the server's Kubernetes auth, and the audience that it wants. */
+  /** The role in Vault's Kubernetes auth method, and the audience that it requires. */
   readonly login: { readonly mount: string; readonly role: string; readonly audience: string };
-  /** The server's certificate authority, in PEM. */
+  /** The Vault server's CA certificate, in PEM. */
   readonly ca: string;
-  /** Whether the pod only waits for what people run in it, as before there is a first epoch. */
+  /** Whether the pod idles so that operators can run commands in it, for example before the first epoch exists. */
   readonly maintenance: boolean;
-  /** Whether Kubernetes asks the port whether the program is there. */
+  /** Whether to add TCP health probes on the program's port. */
   readonly probes: boolean;
-  /** What the pod may take of the machine's memory, as Kubernetes writes it: `1Gi`. */
+  /** The pod's memory limit as a Kubernetes quantity, such as `1Gi`. */
   readonly memory: string;
 }
 
@@ -46,8 +46,9 @@ const CONTAINER_UID = 10_001;
 const [HOME, TOKENS, CA] = ['/var/lib/quorate', '/run/quorate-login', '/etc/quorate'];
 
 /**
- * One node in a namespace of its own: it reaches its server, names, and the other nodes; nobody but those reaches it.
- * It logs in by its service account, with a token that is made for the server alone; there is no secret to store.
+ * Builds the manifests for one node in a dedicated namespace. The node can reach its Vault server, DNS and the other
+ * nodes, and only the other nodes can reach it. It logs in with a service account token whose audience is the Vault
+ * server, so no secret is stored.
  */
 export function buildMpcNodeKubernetesManifests(
   deployment: MpcNodeDeployment,
@@ -69,7 +70,7 @@ export function buildMpcNodeKubernetesManifests(
       apiVersion: 'v1',
       kind: 'Service',
       metadata,
-      // Nodes find each other before they are ready: often that is what they need each other for.
+      // Nodes must resolve each other before they are ready: they often need each other to become ready.
       spec: {
         clusterIP: 'None',
         publishNotReadyAddresses: true,
@@ -82,14 +83,16 @@ export function buildMpcNodeKubernetesManifests(
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
       metadata,
-      // Kubernetes sees one node, and knows nothing of the others that are needed beside it: people say when it may go.
+      // Kubernetes does not know how many other nodes are available, so operators decide when to evict this one.
       spec: { maxUnavailable: 0, unhealthyPodEvictionPolicy: 'AlwaysAllow', selector: { matchLabels: labels } },
     },
     ...networkPolicies(others, options, metadata),
   ];
 }
 
-/** It listens only once its server has let it boot, for which it waits so long; from then on it is to answer. */
+/**
+ * Builds the TCP probes. The startup probe allows for `wait`, as the program listens only after the node has booted.
+ */
 function buildProbes({
   wait,
 }: MpcNodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
@@ -125,7 +128,7 @@ function statefulSet(
     kind: 'StatefulSet',
     metadata,
     spec: {
-      // A node is one: two with the same share would sign the same things twice.
+      // Exactly one replica: two pods with the same share would sign the same requests twice.
       replicas: 1,
       serviceName: RESOURCE_NAME,
       selector: { matchLabels },
@@ -151,7 +154,7 @@ function statefulSet(
               env,
               ports: [{ name: 'mpc', containerPort: port }],
               ...(probes && !maintenance ? buildProbes(deployment) : {}),
-              // No limit of processors: a node that is held up holds up all the others.
+              // No CPU limit: a throttled node delays all the others.
               resources: { requests: { cpu: '100m', memory }, limits: { memory } },
               securityContext: CONTAINER_SECURITY_CONTEXT,
               volumeMounts: [
@@ -197,7 +200,7 @@ const CONTAINER_SECURITY_CONTEXT = {
   capabilities: { drop: ['ALL'] },
 };
 
-/** Renews the certificate every six hours of its day; when that fails, a quarter of an hour later. */
+/** Builds a sidecar that renews the 24-hour certificate every six hours, and retries after 15 minutes on failure. */
 function buildRenewalContainer(
   wallet: string,
   image: string,
@@ -220,27 +223,27 @@ function buildRenewalContainer(
   };
 }
 
-/** Whom a node talks to. */
+/** The network connections that a node needs. */
 interface NodeNetworkOptions {
-  /** What the program's protocol speaks on, between the nodes. */
+  /** The port of the MPC protocol between the nodes. */
   readonly port: number;
-  /** Where the peers of the node's cluster are: networks, and ports. */
+  /** Networks and ports of the peers of the node's Vault cluster. */
   readonly server: { readonly networks: readonly string[]; readonly ports: readonly number[] };
-  /** Where nodes are that run in another Kubernetes cluster, or in none; all others are namespaces of the same. */
+  /** Networks of the nodes outside this Kubernetes cluster, by node. All other nodes are namespaces in this cluster. */
   readonly elsewhere: ReadonlyMap<string, readonly string[]>;
-  /** Where names are resolved, besides the cluster's own DNS. */
+  /** Networks of DNS servers, in addition to the cluster DNS. */
   readonly dns: readonly string[];
 }
 
-/** What all objects of a node are called, in its namespace. */
+/** Name of all of a node's objects in its namespace. */
 const RESOURCE_NAME = 'quorate-node';
-/** Where NodeLocal DNSCache listens on each machine, unless it is told otherwise. */
+/** Default address of NodeLocal DNSCache on each machine. */
 const NODE_LOCAL_DNS = '169.254.20.10/32';
 
-/** The namespace that a node has to itself. */
+/** Returns the name of the node's dedicated namespace. */
 const getNodeNamespace = ({ wallet, node }: MpcNodeDeployment): string => `${wallet}-${node}`;
 
-/** Under which the other nodes of the same Kubernetes cluster reach it. */
+/** Returns the host name at which other nodes in the same Kubernetes cluster reach the node. */
 export const getPodHostName = (deployment: MpcNodeDeployment): string =>
   `${RESOURCE_NAME}-0.${RESOURCE_NAME}.${getNodeNamespace(deployment)}`;
 
@@ -250,7 +253,7 @@ interface ResourceMetadata {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** Nothing for any pod of the namespace; for the node its server, names, and the other nodes. */
+/** Builds a default-deny policy, and a policy that allows the node its Vault server, DNS and the other nodes. */
 function networkPolicies(
   others: readonly MpcNodeDeployment[],
   { port, server, elsewhere, dns }: NodeNetworkOptions,

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import type { Wallet } from '../wallet/shares/share-version-state.ts';
 
-/** What a unit file or a manifest is filled in with for one node of a wallet. Nothing secret is in it. */
+/** The settings from which a node's unit file or manifests are generated. Contains no secrets. */
 export interface MpcNodeDeployment {
   readonly wallet: string;
   readonly node: string;
@@ -9,26 +9,26 @@ export interface MpcNodeDeployment {
   /** Every node's pinned signing key, by name. */
   readonly signingKeys: ReadonlyMap<string, string>;
   readonly safeguards?: Pick<Wallet, 'formerKeys' | 'backups' | 'publicKey' | 'verifier'>;
-  /** Those of all peers of its cluster. */
+  /** Addresses of all peers of the node's cluster. */
   readonly addresses: readonly string[];
-  /** Every node's root certificate, by name, where the nodes talk to each other by TLS with them. */
+  /** Every node's root certificate, by name. Set only if the nodes use these for TLS between them. */
   readonly tlsRoots?: ReadonlyMap<string, string>;
   readonly mount: string;
   readonly namespace?: string;
   readonly clusterId?: string;
   readonly program: readonly string[];
-  /** How long it waits for its server, in seconds. */
+  /** How long the node waits for its Vault server, in seconds. */
   readonly wait: number;
 }
 
-/** Where the program finds its certificate and whom it trusts. It is in memory. */
+/** The in-memory folder from which the program reads its certificate and trusted roots. */
 export const NODE_TLS_FOLDER = '/run/quorate-tls';
 
-/** What makes `quorate node boot` write the node's certificate first. */
+/** Returns the arguments that make `quorate node boot` write the node's certificate first. */
 export const buildBootTlsArguments = ({ tlsRoots }: MpcNodeDeployment): readonly string[] =>
   tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER];
 
-/** What `quorate node boot` reads from its environment, but for how it logs in. */
+/** Returns the environment variables for `quorate node boot`, except the auth settings. */
 export function buildMpcNodeEnvironmentVariables(deployment: MpcNodeDeployment): Readonly<Record<string, string>> {
   const { node, threshold, signingKeys, tlsRoots, addresses, mount, namespace, clusterId } = deployment;
   const words = (pinned: ReadonlyMap<string, string>): string =>

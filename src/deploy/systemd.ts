@@ -8,17 +8,17 @@ import {
 interface UnitOptions {
   /** The absolute path of quorate. */
   readonly quorate: string;
-  /** As `--login` takes it; `%d` is the folder of the unit's credentials. */
+  /** A value for `--login`. `%d` is the unit's credentials folder. */
   readonly login: string;
-  /** Whether the program tells systemd itself that it is ready (sd_notify); else quorate does when it hands over. */
+  /** Whether the program sends sd_notify READY itself. If not, quorate sends it before it starts the program. */
   readonly programNotifies: boolean;
-  /** Tells the program that its certificate was renewed. */
+  /** The signal that notifies the program of a renewed certificate. */
   readonly reload?: NodeJS.Signals;
 }
 
 /**
- * No core dump, no swap, no debugger: what is in the process's memory stays there. MemoryDenyWriteExecute is not there, as
- * Node compiles into memory; PrivateDevices is not, as a token may be a device.
+ * Directives that protect the process's memory: no core dumps, swap or debuggers. MemoryDenyWriteExecute is omitted
+ * because Node compiles code at run time, and PrivateDevices because an HSM token may be a device.
  */
 export const SYSTEMD_HARDENING_DIRECTIVES: readonly string[] = [
   'LimitCORE=0',
@@ -52,8 +52,8 @@ export const SYSTEMD_HARDENING_DIRECTIVES: readonly string[] = [
 ];
 
 /**
- * The unit of a node. `node boot` becomes the program (the process stays the same), so systemd watches the program
- * itself; the unit is started once the program, or quorate for it, says READY=1, and what depends on it waits for that.
+ * Renders a node's unit. `node boot` execs the program in the same process, so systemd supervises the program directly.
+ * Dependent units wait until the program, or quorate on its behalf, sends READY=1.
  */
 export function renderMpcNodeSystemdUnit(
   deployment: MpcNodeDeployment,
@@ -101,7 +101,7 @@ export function renderMpcNodeSystemdUnit(
   ].join('\n');
 }
 
-/** The node's unit starts the timer, which is named like the service that it starts. */
+/** Name of both the renewal service and its timer. The node's unit starts the timer. */
 const RENEWAL_UNIT_NAME = 'quorate-node-tls';
 const STATE_DIRECTIVES = [
   'User=quorate-node',
@@ -124,8 +124,8 @@ const CREDENTIAL_DIRECTIVES = [
 ];
 
 /**
- * What renews the certificate of a node. It talks to no server, so it has no login.
- * @param reloads whether the node is then reloaded, which its unit must be able to.
+ * Renders the unit that renews a node's certificate. It contacts no server, so it has no auth settings.
+ * @param reloads whether to reload the node afterwards. The node's unit must support that.
  */
 export function renderTlsRenewalUnit(deployment: MpcNodeDeployment, quorate: string, reloads = false): string {
   const { wallet, node } = deployment;
@@ -152,7 +152,7 @@ export function renderTlsRenewalUnit(deployment: MpcNodeDeployment, quorate: str
   ].join('\n');
 }
 
-/** A certificate is valid for a day: a renewal may fail three times before anybody is refused. */
+/** Renders the renewal timer. A certificate is valid for a day, so it expires only after three failed renewals. */
 export function renderTlsRenewalTimer({ wallet, node }: MpcNodeDeployment): string {
   return [
     '[Unit]',
@@ -179,7 +179,7 @@ function startLine(command: readonly string[]): string {
   return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoteSystemdArgument(word))).join(' ')}`;
 }
 
-/** A word as a unit file takes it (systemd.service(5), "Command lines"); `specifiers` leaves `%S` and the like. */
+/** Quotes an argument for a unit file (systemd.service(5), "Command lines"). `specifiers` keeps `%S` and the like. */
 export function quoteSystemdArgument(word: string, specifiers = false): string {
   const plain = specifiers ? word : word.replaceAll('%', '%%').replaceAll('$', '$$$$');
   return /^[\w@%+=:,./-]+$/.test(plain) ? plain : `"${plain.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;

@@ -42,7 +42,7 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         load: () => import('../hsm/commands/config.ts'),
       },
       doctor: {
-        summary: 'Diagnose the path from server to HSM, and suggest fixes',
+        summary: "Diagnose a server's HSM connection, and suggest fixes",
         load: () => import('../hsm/commands/doctor.ts'),
       },
       rotate: {
@@ -259,15 +259,15 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
     summary: 'Issue API keys that work only from your networks',
     commands: {
       setup: {
-        summary: 'Create roles, their networks and limits from one file',
+        summary: 'Create API key roles with allowed networks and limits',
         load: () => import('../access/commands/setup.ts'),
       },
       doctor: {
-        summary: 'Test each role of the file from issue to revocation',
+        summary: 'Test that API keys can be issued, used and revoked',
         load: () => import('../access/commands/doctor.ts'),
       },
       key: {
-        summary: 'Issue, list, rotate and revoke the keys of a role',
+        summary: 'Issue, list, rotate and revoke API keys',
         commands: {
           issue: {
             summary: 'Issue a new key, and write it to a file',
@@ -317,19 +317,19 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       },
       'put': { summary: "Encrypt and store this node's share", load: () => import('../wallet/commands/shares/put.ts') },
       'list': {
-        summary: 'List the wallets, and the epoch of each',
+        summary: 'List the wallets and their key share versions (epochs)',
         load: () => import('../wallet/commands/shares/list.ts'),
       },
       'status': {
-        summary: 'Show the epochs, and which losses a wallet survives',
+        summary: "Show a wallet's key shares and the failures it survives",
         load: () => import('../wallet/commands/shares/status.ts'),
       },
       'verify': {
-        summary: "Verify the stores, or a node's share and backup",
+        summary: "Verify a wallet's stored key shares and their backups",
         load: () => import('../wallet/commands/shares/verify.ts'),
       },
       'refresh': {
-        summary: 'Refresh the key shares, starting a new epoch',
+        summary: 'Move a wallet to a new version of its key shares',
         load: () => import('../wallet/commands/shares/refresh.ts'),
       },
       'confirm': {
@@ -337,7 +337,7 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         load: () => import('../wallet/commands/shares/confirm.ts'),
       },
       'revert': {
-        summary: 'Revert to the shares of an earlier epoch',
+        summary: 'Revert a wallet to an earlier version of its key shares',
         load: () => import('../wallet/commands/shares/revert.ts'),
       },
       'backup': {
@@ -349,7 +349,7 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         load: () => import('../wallet/commands/shares/drill.ts'),
       },
       'restore': {
-        summary: "Restore this node's share with its custodians",
+        summary: "Restore this MPC node's key share from its backup",
         load: () => import('../ceremony/commands/restore-share.ts'),
       },
       'replace-key': {

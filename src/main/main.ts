@@ -3,13 +3,13 @@ import { hardenProcess } from '../cli/process-hardening.ts';
 
 const { signal, refusal, takeSignals } = hardenProcess(process);
 
-/** Whether something that was to be said could not be written. */
+/** Whether a write to standard output or standard error has failed. */
 let unsaid = false;
 
-/** Opens a stream when it is first used, which takes time, and keeps it. */
+/** Returns a getter that opens the stream on first use, because opening is slow, and caches it. */
 function openedOnce(open: () => NodeJS.WriteStream, failed: (error: Error) => void): () => NodeJS.WriteStream {
   let stream: NodeJS.WriteStream | undefined;
-  // Who reads may leave early (`quorate help | head`): what is left to say is then said to nobody.
+  // The reader may exit early (`quorate help | head`). The remaining output is then discarded silently.
   return () =>
     (stream ??= open().on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EPIPE' || unsaid) return;
@@ -30,7 +30,9 @@ const stdout = openedOnce(
   },
 );
 if (refusal !== undefined) {
-  stderr().write(`error  environment-hostile: ${refusal}\nhint   Start quorate by its launcher, bin/quorate.\n`);
+  stderr().write(
+    `error  environment-hostile: ${refusal}\nhint   Start quorate with its launcher script, bin/quorate.\n`,
+  );
   process.exitCode = 1;
 } else {
   void main(process.argv.slice(2), {

@@ -21,31 +21,33 @@ import { createTemporaryServers } from '../ceremony/snapshot/start-temporary-ser
 export const SECRET_ID_FILE = 'ceremony-login.secret-id';
 
 export interface RehearsalRunnerOptions extends Pick<CeremonyEnvironment, 'tools' | 'policy' | 'quorate' | 'signal'> {
-  /** Everything is written there. */
+  /** The folder for all files of the rehearsal. */
   readonly directory: string;
   readonly programs: ExternalPrograms;
-  /** Logs in with the AppRole that the init has made. */
+  /** Logs in with the AppRole that the init created. */
   readonly login: (
     peer: Peer,
     files: { readonly roleId: string; readonly secretIdFile: string },
   ) => Promise<PeerSession>;
   readonly say: (line: string) => void;
   readonly progress: ParticipantInteraction['progress'];
-  /** Plays the people in place of the automatic ones; each custodian's GnuPG home is known by name. */
+  /**
+   * Returns an interaction that replaces the simulated participants. `homes` has each custodian's GnuPG home, by name.
+   */
   readonly play?: (homes: ReadonlyMap<string, string>) => ParticipantInteraction;
 }
 
 interface ScriptRunOptions {
-  /** It only prepares the cluster for the user's script, and so asks the user nothing. */
+  /** The script only prepares the cluster for the user's script, so it does not prompt the user. */
   readonly isPreparation?: boolean;
-  /** The custodians leave when the new shares are to be verified. */
+  /** The custodians submit no shares when the new shares are to be verified, which interrupts the ceremony. */
   readonly breaksOff?: boolean;
   readonly stanzas?: SealMigrationStanzas | undefined;
 }
 
-/** Runs ceremonies one after the other on a temporary cluster, and remembers who holds which share. */
+/** Runs ceremonies in sequence on a temporary cluster, and tracks which custodian holds which share. */
 export class RehearsalRunner {
-  /** The custodians of the shares that are valid, and their roster; empty before the init. */
+  /** The custodians of the current shares, and their roster. Empty before the init. */
   holders: readonly CustodianWithShareFile[] = [];
   roster = '';
   /** The folders of the records so far, the init's first. */
@@ -73,7 +75,11 @@ export class RehearsalRunner {
     return login(peer, { roleId, secretIdFile: join(directory, SECRET_ID_FILE) });
   }
 
-  /** Writes the script beside the records and runs it. @returns the folder of its record. @throws as `startCeremony`. */
+  /**
+   * Writes the script beside the records and runs it.
+   * @returns the folder of its record.
+   * @throws as `startCeremony`.
+   */
   async perform(
     text: string,
     { isPreparation = false, breaksOff = false, stanzas }: ScriptRunOptions = {},

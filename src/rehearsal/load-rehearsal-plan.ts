@@ -17,15 +17,15 @@ export interface RehearsalPlan {
   readonly isOwnInit: boolean;
   /** The user's script of another kind, which runs on the cluster that `init` sets up. */
   readonly ceremony?: BaseCeremonyScript;
-  /** The namespace that the user's script names. The rehearsal works in the root namespace. */
+  /** The namespace that the user's script names. The rehearsal runs in the root namespace. */
   readonly namespace?: string | undefined;
 }
 
-/** The name of the administrator in a script that names none. */
+/** The administrator's name if the script specifies none. */
 export const DEFAULT_ADMINISTRATOR_NAME = 'Administrator';
 
 /**
- * Reads the script to rehearse; without one, the init template.
+ * Loads the script to rehearse, or the init template if none is given.
  * @throws QuorateError as `loadCeremonyScript`.
  */
 export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): Promise<RehearsalPlan> {
@@ -42,7 +42,7 @@ export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): 
     return { init: { ...init, people: [] }, isOwnInit: false, ceremony: script, namespace };
   const own = script as InitScript;
   if (namespace === undefined) return { init: own, isOwnInit: true };
-  // The init of a namespace has no login and no audit device: its cluster has them.
+  // A namespace's init script has no ceremony credentials or audit device, as these belong to its cluster.
   const paths = new Set(own['first-writes'].map(({ path }) => path));
   const writes = [...init['first-writes'].filter(({ path }) => !paths.has(path)), ...own['first-writes']];
   return {
@@ -52,7 +52,7 @@ export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): 
   };
 }
 
-/** The names of all who take part. */
+/** Returns the names of all participants. */
 export function listParticipantNames({ init, ceremony }: RehearsalPlan): readonly string[] {
   const names = [init, ...(ceremony === undefined ? [] : [ceremony])].flatMap((script) => [
     ...listCeremonyScriptCustodians(script).map(({ name }) => name),
@@ -62,7 +62,7 @@ export function listParticipantNames({ init, ceremony }: RehearsalPlan): readonl
   return [...new Set(names)];
 }
 
-/** Whether the script is for a cluster with an auto-unseal seal. */
+/** Reports whether the script is for a cluster with auto-unseal. */
 export function needsAutoUnseal({ ceremony }: RehearsalPlan): boolean {
   if (ceremony?.ceremony === 'migrate-seal') return (ceremony as MigrateSealScript).from !== SHAMIR_SEAL_TYPE;
   return ceremony?.ceremony === 'rotate-recovery-key' || (ceremony as { seal?: string } | undefined)?.seal === 'auto';

@@ -14,31 +14,34 @@ import { pollUntil } from '../core/retry.ts';
 
 const KEY_LABEL = 'seal';
 
-/** What a seal of made-up HSMs is built with. */
+/** Dependencies for building a seal from SoftHSM tokens. */
 interface SealParts {
   readonly open: Pkcs11LibraryOpener;
   readonly module: string;
-  /** Installs the KMS plugin into a folder, and gives the lines of the server's configuration for it. */
+  /** Installs the KMS plugin into a folder, and returns the server configuration lines for it. */
   readonly install: (folder: string) => Promise<readonly string[]>;
 }
 
-/** Made-up HSMs and what the servers need to use them. */
+/** SoftHSM tokens, and the configuration that the servers need to use them. */
 export interface SoftHsmSeal {
-  /** HCL. */
+  /** The plugin and seal stanzas, in HCL. */
   readonly seal: string;
   readonly environment: Readonly<Record<string, string>>;
   /** The labels of the tokens, in the order of the configuration. */
   readonly labels: readonly string[];
-  /** Makes a token vanish, as an HSM that breaks does. */
+  /** Removes a token, to simulate an HSM failure. */
   takeAway(label: string): Promise<void>;
   putBack(label: string): Promise<void>;
-  /** Makes a new token, with a key of the same label. @returns the configuration with it in place of `label`. */
+  /**
+   * Creates the token `by` with the same key label.
+   * @returns `configuration` with `by` in place of `label`.
+   */
   replace(label: string, by: string, configuration: string): Promise<string>;
 }
 
 /**
- * SoftHSM tokens in `folder`, each with an AES key and a random PIN in a file beside it, and the configuration of a
- * seal by them: one token, or any two of three.
+ * Creates SoftHSM tokens in `folder`, each with an AES key and a file with a random PIN, and the configuration of a
+ * seal that needs one token, or any two of three.
  * @throws QuorateError as `openPkcs11LibraryInChildProcess` and `SealParts.install` do.
  */
 export async function createSoftHsmSeal(
@@ -125,19 +128,20 @@ async function makeToken(library: OutOfProcessPkcs11Library, label: string, file
 
 const pinFile = (folder: string, label: string): string => join(folder, `${label}.pin`);
 
-/** ms; most take seconds. */
+/** Most waits take only seconds. */
 const AUTO_UNSEAL_TIMEOUT_MS = 180_000;
 
-/** What is said, and what ends it. */
+/** Progress output and cancellation. */
 interface ProgressContext {
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
 
 /**
- * Restarts the peers of a cluster whose HSM or key service opens them. With several tokens, also what people should have practised before
- * it happens: one breaks, one is replaced permanently, and too few are left until one comes back.
- * @throws QuorateError `sealed` when a peer does not open within three minutes, or opens with too few tokens; `cancelled`.
+ * Restarts the peers of a cluster with auto-unseal. With several tokens, also rehearses three failures: one token is
+ * unavailable, one is replaced permanently, and too few remain until one returns.
+ * @throws QuorateError `sealed` if a peer does not unseal within three minutes, or unseals with too few tokens;
+ * `cancelled`.
  */
 export async function rehearseAutoUnseal(
   talk: ProgressContext,
@@ -153,13 +157,13 @@ export async function rehearseAutoUnseal(
     await waitUntilAllUnsealed(peers, signal);
     return;
   }
-  say(`Restarting every peer without ${last}: the other two HSM tokens unseal them, without key shares`);
+  say(`Restarting every peer without the HSM token ${last}: the other two HSM tokens unseal them, without key shares`);
   await seal.takeAway(last);
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
 
   const fresh = 'hsm-d';
-  say(`Replacing ${last}, which is permanently lost, by ${fresh} in every configuration`);
+  say(`Replacing the permanently lost HSM token ${last} with ${fresh} in every configuration`);
   const files = cluster.peers.map(({ folder }) => join(folder, PEER_FILES.config));
   const [configuration = ''] = await Promise.all(files.map((file) => readFile(file, 'utf8')));
   const changed = await seal.replace(last, fresh, configuration);
@@ -187,7 +191,7 @@ export async function rehearseAutoUnseal(
       throw new QuorateError('sealed', `${peer.name} was unsealed by one HSM token, although two are required`);
     }
   }
-  say(`${second} is back: together with ${fresh} it unseals the peers, without a restart`);
+  say(`The HSM token ${second} is back: together with ${fresh} it unseals the peers, without a restart`);
   await seal.putBack(second);
   await waitUntilAllUnsealed(peers, signal);
   await seal.putBack(first);
@@ -206,7 +210,7 @@ const sealOf = (configuration: string): string => configuration.match(SEAL_STANZ
 const logsOf = (cluster: ThrowawayCluster): Promise<string[]> =>
   Promise.all(cluster.peers.map(({ folder }) => readFile(join(folder, PEER_FILES.log), 'utf8')));
 
-/** Waits until the leader has re-encrypted what is stored, and the others have that too. */
+/** Waits until the active node has re-encrypted the stored keys, and the other peers have replicated them. */
 async function reencrypted(
   { signal }: ProgressContext,
   cluster: ThrowawayCluster,
@@ -218,7 +222,7 @@ async function reencrypted(
       /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(before[index]?.length)),
     ),
   );
-  // A peer that is restarted before it has followed still needs the lost token.
+  // A peer that restarts before it has replicated the change still needs the lost token.
   await waitForRaftReplication({ cluster: { name: REHEARSAL_CLUSTER, peers }, signal }, true);
 }
 

@@ -38,8 +38,9 @@ export interface InitialisedRehearsalCluster {
 }
 
 /**
- * Brings the cluster into the state that a script of another kind than init starts from, and runs the script.
- * @returns the folder of its record. @throws QuorateError as ceremonies do.
+ * Prepares the cluster for a script other than init, and runs the script.
+ * @returns the folder of its record.
+ * @throws QuorateError as ceremonies do.
  */
 export async function rehearseCeremony(
   script: BaseCeremonyScript,
@@ -48,7 +49,7 @@ export async function rehearseCeremony(
   const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
   const run = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   say('Waiting until all peers are Raft voters');
-  // The ceremony's own preflight reports a cluster that is still not healthy then.
+  // If the cluster is still unhealthy afterwards, the ceremony's preflight reports it.
   await withActivePeerSession(run, (session) => checkRaftVoters(run, session, VOTERS_TIMEOUT_MS));
   const failedRotation = script.ceremony === 'recover' ? await simulateFailedRotation(initialised) : undefined;
   if (script.ceremony === 'unseal') {
@@ -77,12 +78,12 @@ export async function rehearseCeremony(
   );
 }
 
-/** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
+/** Saves a snapshot to use in place of the script's. For a restore onto an empty peer, also stops all servers. */
 async function saveRehearsalSnapshot(
   script: BaseCeremonyScript,
   { stage, cluster, peers, say, signal }: InitialisedRehearsalCluster,
 ): Promise<string> {
-  say("Using a snapshot of the temporary cluster instead of the ceremony script's");
+  say('Using a snapshot of the temporary cluster instead of the file in the ceremony script');
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
   if (script.ceremony === 'restore-snapshot' && !isInPlaceSnapshotRestoreScript(script)) {
@@ -100,7 +101,7 @@ function migrationStanzas({ from, to }: MigrateSealScript, keyService: TransitSe
     ].join('\n');
 }
 
-/** Leaves what a recovery starts from: the record of a rotation that took its snapshot, and no peer that runs. */
+/** Sets up a recovery: interrupts a rotation after its snapshot, and stops all peers. Returns the rotation's record. */
 async function simulateFailedRotation({
   stage,
   init,

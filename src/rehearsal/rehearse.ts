@@ -34,10 +34,10 @@ import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './
 interface RehearsalOptions extends RehearsalRunnerOptions {
   readonly agenda: RehearsalPlan;
   readonly server: ServerBinary;
-  /** Peers as the config file of the temporary cluster describes them. */
+  /** Connects to the peers in the temporary cluster's config file. */
   readonly connect: (configFile: string) => Promise<readonly Peer[]>;
   readonly keep: boolean;
-  /** The seal that the cluster starts with. A function makes a seal by made-up HSMs in a folder. */
+  /** The cluster's initial seal. A function creates a SoftHSM seal in the given folder. */
   readonly seal: 'shamir' | 'transit' | ((folder: string) => Promise<SoftHsmSeal>);
 }
 
@@ -45,7 +45,7 @@ export interface RehearsalResult {
   readonly directory: string;
   readonly server: ServerProduct;
   readonly peers: readonly { readonly address: string; readonly caFile: string }[];
-  /** These four are of the shares that are valid in the end. */
+  /** These four fields describe the shares that are valid at the end of the rehearsal. */
   readonly shares: number;
   readonly threshold: number;
   readonly custodians: readonly { readonly name: string; readonly gnupgHome: string; readonly shareFile: string }[];
@@ -54,23 +54,24 @@ export interface RehearsalResult {
   readonly ceremony: string;
   readonly record: string;
   readonly report: string;
-  /** Of the init that came before a script of another kind. */
+  /** The record of the init that preceded a script of another kind. */
   readonly initRecord?: string;
-  /** Of the unseal that follows an init; not under an auto-unseal seal. */
+  /** The record of the unseal that follows an init. Absent with auto-unseal. */
   readonly unsealRecord?: string;
   readonly verified: boolean;
   readonly kept: boolean;
 }
 
-/** The stand-ins for an HSM or a key service that a rehearsal has. */
+/** The rehearsal's substitutes for an HSM or a key service. */
 interface Seals {
   hsm?: SoftHsmSeal;
   keyService?: TransitSealServer;
 }
 
 /**
- * A script on a temporary cluster, with signatures and verification. An init is followed by a restart and an unseal; a
- * script of another kind is preceded by an init. Whatever happens, no server and no agent is left, unless it is to be kept.
+ * Runs a script on a temporary cluster, then signs and verifies the record. An init is followed by a restart and an
+ * unseal; any other script is preceded by an init. No server or agent is left running, unless the rehearsal completes
+ * and is to be kept.
  * @throws QuorateError as ceremonies do.
  */
 export async function rehearse(options: RehearsalOptions): Promise<RehearsalResult> {
@@ -169,8 +170,8 @@ async function runOnCluster(
 }
 
 /**
- * Makes a kept cluster fit to practise ceremonies on: its quorate.yaml names a roster, which is a copy because drills and
- * rotations change it, and the login that the init has made.
+ * Prepares a kept cluster for practice: adds the roster, and the ceremony credentials from the init, to its
+ * quorate.yaml. The roster is a copy, because drills and rotations change it.
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
 async function preparePractice(
@@ -184,11 +185,11 @@ async function preparePractice(
   const auth = login === undefined ? undefined : await buildCeremonyAuthSettings(login, initRecord, SECRET_ID_FILE);
   const more = renderYaml({ roster: ROSTER_FILE, ...omitUndefined({ auth }) });
   const config = join(directory, CLUSTER_CONFIG_FILE);
-  // The cluster is the last thing in the file that was written for it.
+  // The cluster is the last entry in the generated file, so indented lines are appended to it.
   await replaceFile(config, `${await readTextFile(config)}${more.replaceAll(/^(?=.)/gm, '    ')}`);
 }
 
-/** Puts the OpenPGP public keys where a ceremony with remote custodians looks for them. */
+/** Copies the OpenPGP public keys to the folder in which a ceremony with remote custodians expects them. */
 async function copyPublicKeys(directory: string, people: readonly SimulatedCustodian[]): Promise<void> {
   const folder = join(directory, 'keys');
   await ensurePrivateFolder(folder);

@@ -12,8 +12,8 @@ import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster
 import { PEER_FILES } from '../local-cluster/cluster-files.ts';
 
 /*
- * Scripts for the temporary cluster. They are the user's, except for all that names something outside of the rehearsal:
- * keys, the cluster and its peers, files, audit devices and seals.
+ * Adapts the user's scripts to the temporary cluster, by replacing every reference to the real environment: keys, the
+ * cluster and its peers, files, audit devices and seals.
  */
 
 /** The name of the temporary cluster in its own quorate.yaml. */
@@ -23,7 +23,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const pgpOf = ({ pgpFile, fingerprint }: SimulatedCustodian): Fields => ({ file: pgpFile, fingerprint });
 
-/** The text of `script` with made-up keys, and with `changes`; a field that is undefined there is left out. */
+/** Renders `script` with the simulated participants' keys and with `changes`. Undefined fields are omitted. */
 function renderRehearsalScript(
   script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
@@ -48,7 +48,7 @@ function renderRehearsalScript(
   return renderYaml(rehearsed, { comment: 'Generated for a rehearsal from the original script.' });
 }
 
-/** An audit device must not write into the real log, or send to the real collector: each gets a file of the peer. */
+/** Redirects each audit device to a file on the peer, so that none writes to the real log or collector. */
 function withLocalAudit<W extends Pick<ApiWrite, 'path'>>(writes: readonly W[], firstFile: string): readonly W[] {
   const devices = writes.filter((one) => isAuditDevice(one) && 'data' in one);
   return writes.map((one) => {
@@ -62,7 +62,7 @@ function withLocalAudit<W extends Pick<ApiWrite, 'path'>>(writes: readonly W[], 
 }
 
 const AUDIT_DEVICE: ApiWrite = { path: 'sys/audit/file', data: {} };
-/** The next ceremony needs voters, which new peers become after 10 s by default. */
+/** The next ceremony needs voters. By default, new peers become voters only after 10 s. */
 const EARLY_VOTERS: ApiWrite = {
   path: 'sys/storage/raft/autopilot/configuration',
   data: { server_stabilization_time: '1s' },
@@ -71,7 +71,7 @@ const EARLY_VOTERS: ApiWrite = {
 export const isInPlaceSnapshotRestoreScript = (script: BaseCeremonyScript | undefined): boolean =>
   (script as { 'in-place'?: boolean } | undefined)?.['in-place'] === true;
 
-/** The ceremony policy of a real cluster allows no restore, until a quorum adds this rule. */
+/** Adds the restore rule to the ceremony policy. On a real cluster, a quorum must add it before a restore. */
 function withRestoreRule(write: ApiWrite): ApiWrite {
   if (write.path !== 'sys/policies/acl/ceremony') return write;
   const rule = 'path "sys/storage/raft/snapshot" { capabilities = ["update"] }';
@@ -102,11 +102,11 @@ interface StandIns {
   readonly failedRotation?: string | undefined;
   /** A snapshot of the temporary cluster. */
   readonly savedSnapshot?: string | undefined;
-  /** The fields by which a migration tries the rehearsal's new seal. */
+  /** The fields with which a migration tests the rehearsal's new seal. */
   readonly trial?: Fields | undefined;
 }
 
-/** The user's script of another kind than init. */
+/** Renders a user's script other than init for the temporary cluster. */
 export function renderRehearsalCeremonyScript(
   script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
@@ -124,7 +124,7 @@ export function renderRehearsalCeremonyScript(
   }
   if (script.ceremony === 'restart') {
     const real = { 'restart-command': undefined, 'to-version': undefined, 'peers': undefined };
-    // The snapshot step of an upgrade stays, because the script's people may act before it.
+    // Keep an upgrade's snapshot step, because the script may have manual steps before it.
     const kept = { kept: 'with the rehearsal', destroyed: 'with the rehearsal' };
     const isUpgrade = (script as RestartScript)['to-version'] !== undefined;
     return renderRehearsalScript(script, people, {
@@ -155,7 +155,7 @@ export function renderRehearsalCeremonyScript(
   });
 }
 
-/** A ceremony that the rehearsal adds by itself, with the people of the init. */
+/** Renders the script of a ceremony that the rehearsal adds, such as an unseal, with the init's administrator. */
 export function renderSupportingCeremonyScript(
   init: InitScript,
   people: readonly SimulatedCustodian[],

@@ -10,8 +10,8 @@ export interface ServerBinary {
 }
 
 /**
- * The server for a rehearsal: the one that was asked for, else the one that is installed. Where both are, OpenBao, unless
- * the script enables an audit device by the API, which only Vault allows.
+ * Returns the requested server, or else the installed one. If both are installed, prefers OpenBao, unless the script
+ * enables an audit device through the API, which only Vault allows.
  * @throws QuorateError `program-missing`.
  */
 export async function chooseServerBinary(
@@ -26,7 +26,7 @@ export async function chooseServerBinary(
     try {
       return { flavour, binary: await findServer(flavour) };
     } catch (error) {
-      // A variable that names no program is a mistake, and no reason to use the other server.
+      // A variable that points to a missing program is an error: do not fall back to the other server.
       const isNamed = (env[flavour === 'vault' ? 'QUORATE_VAULT' : 'QUORATE_BAO'] ?? '') !== '';
       if (isNamed || !isQuorateError(error, 'program-missing')) throw error;
     }

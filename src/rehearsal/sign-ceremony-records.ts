@@ -17,7 +17,10 @@ interface Signing {
   readonly signal: AbortSignal;
 }
 
-/** Has every participant sign each record. @returns whether all records verify, with the signatures of every role. */
+/**
+ * Signs each record as every participant.
+ * @returns whether all records verify, with the signatures of every role.
+ */
 export async function signAndVerifyRecords(
   folders: readonly string[],
   { everybody, allowedSigners, sshKeygen, signal }: Signing,

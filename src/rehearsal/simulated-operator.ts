@@ -3,10 +3,10 @@ import { QuorateError } from '../core/errors.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { replaceSealStanzas } from '../local-cluster/cluster-files.ts';
 
-/** The seal stanzas of a migration, as they belong into a server's configuration. */
+/** Returns a migration's seal stanzas for a server's configuration. */
 export type SealMigrationStanzas = (seals: 'both' | 'new') => string;
 
-/** `people`, for whom the rehearsal does to the temporary servers what an operator would do to the real ones. */
+/** Wraps `people` so that the rehearsal performs the operator's manual steps on the temporary servers. */
 export function withSimulatedOperator(
   people: ParticipantInteraction,
   cluster: ThrowawayCluster,

@@ -19,9 +19,9 @@ export interface CustodianWithShareFile {
 }
 
 interface MadeUpPeopleOptions {
-  /** Everybody with a key: custodians, and whoever the root token is encrypted to. */
+  /** All participants with a key: the custodians, and the recipient of the root token. */
   readonly everybody: readonly SimulatedCustodian[];
-  /** The custodians who answer this request, in their order. */
+  /** Returns the custodians who answer a request, in order. */
   readonly givers: (request: SharePromptDetails) => readonly CustodianWithShareFile[];
   readonly gpg: GpgCli;
   readonly say: (line: string) => void;
@@ -29,7 +29,7 @@ interface MadeUpPeopleOptions {
   readonly signal: AbortSignal;
 }
 
-/** The people of a rehearsal: each decrypts with their own GnuPG home, and agrees to what they are asked. */
+/** Creates participants who decrypt with their own GnuPG homes and answer all prompts automatically. */
 export function createSimulatedParticipants(options: MadeUpPeopleOptions): ParticipantInteraction {
   const { gpg, signal } = options;
 
@@ -74,5 +74,5 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
   };
 }
 
-/** Protects nothing: the cluster is temporary. */
+/** Not a secret: the cluster is temporary. */
 const MADE_UP_PASSWORD = 'a rehearsal only';

@@ -12,18 +12,21 @@ import { initialiseAndUnsealPeer } from '../local-cluster/init-single-server.ts'
 import { connectPeer } from '../vault/cluster/connect-peer.ts';
 import { writeNewFile } from '../core/files/files.ts';
 
-/** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */
+/** An additional temporary server, whose transit engine replaces a script's HSM or key service. */
 export interface TransitSealServer {
   readonly cluster: ThrowawayCluster;
-  /** The stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
+  /** Returns the stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
   stanza(key: 'old' | 'new', disabled?: boolean): string;
-  /** The fields of a migrate-seal script that have the new seal tried. */
+  /** The fields that make a migrate-seal script test the new seal. */
   readonly trial: Pick<MigrateSealScript, 'stanza' | 'try-seal'>;
 }
 
 const POLICY = 'path "transit/+/+" { capabilities = ["update"] }';
 
-/** @throws QuorateError as `startThrowawayCluster`; then nothing runs. */
+/**
+ * Starts the server.
+ * @throws QuorateError as `startThrowawayCluster`. No server is left after an error.
+ */
 export async function startTransitSealServer(
   options: Pick<ThrowawayClusterOptions, 'folder' | 'binary' | 'flavour'> & { readonly signal: AbortSignal },
 ): Promise<TransitSealServer> {

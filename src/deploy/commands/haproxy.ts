@@ -11,7 +11,7 @@ import { buildServerNetworkPolicy } from '../../edge/network-policy.ts';
 import { buildRateLimitQuotaRequests } from '../../edge/quotas.ts';
 import { renderBlocklistMap, BLOCKLIST_TEST_ENTRY_NAME, BLOCKLIST_TEST_ADDRESS } from '../../edge/blocklist.ts';
 
-/** `quorate deploy haproxy`: all that a cluster's edge is set up with, to be read before it is put in its place. */
+/** `quorate deploy haproxy`: generates a cluster's edge configuration, to be reviewed before it is installed. */
 export const command = defineCommand({
   options: {
     cluster: { value: 'NAME', description: 'the cluster to use, if quorate.yaml has several' },

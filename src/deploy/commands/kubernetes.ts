@@ -18,7 +18,7 @@ import { nodeDeploymentOptions, loadNodeDeployments } from './load-mpc-node-depl
 
 type NodeConfig = WalletConfig['nodes'][string];
 
-/** `quorate deploy kubernetes WALLET -- COMMAND`: a namespace for each node, and who may reach whom. */
+/** `quorate deploy kubernetes WALLET -- COMMAND`: generates a namespace, workload and network policies per node. */
 export const command = defineCommand({
   arguments: [
     { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
@@ -119,7 +119,7 @@ export const command = defineCommand({
   },
 });
 
-/** In a pod a node is reached by the name that its Service gives it, which its certificate must have. */
+/** Checks that each node's root certificate covers the host name that its Service gives the pod. */
 async function assertRootsCoverPodHosts(deployments: readonly MpcNodeDeployment[]): Promise<void> {
   const { verifyNodeRootCertificate } = await import('../../wallet/tls/root-certificate.ts');
   for (const deployment of deployments) {

@@ -17,8 +17,8 @@ interface Deployments {
 }
 
 /**
- * Every node of a wallet as quorate.yaml describes it.
- * @param program undefined where the nodes are to run none.
+ * Returns the deployment settings of every node of a wallet in quorate.yaml.
+ * @param program undefined if the nodes run no program.
  * @throws QuorateError as `loadConfiguredWallet`; `usage`.
  */
 export async function loadNodeDeployments(

@@ -8,7 +8,7 @@ import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { renderWatchSystemdUnit } from './watch-systemd-unit.ts';
 import { nodeDeploymentOptions, loadNodeDeployments } from './load-mpc-node-deployments.ts';
 
-/** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
+/** `quorate deploy systemd WALLET -- COMMAND`: generates a hardened unit for one node, or for `quorate watch`. */
 export const command = defineCommand({
   arguments: [
     { name: 'WALLET', optional: true, description: 'name of a wallet in quorate.yaml' },
@@ -67,7 +67,7 @@ export const command = defineCommand({
       throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
     const { unit: wanted = 'node' } = values;
     if (wanted !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(wanted))) {
-      throw new QuorateError('usage', '--unit takes node, or with --tls also renewal or timer');
+      throw new QuorateError('usage', '--unit must be "node", "renewal" or "timer"; the last two require --tls');
     }
     if (values.reload !== undefined && values.tls !== true) throw new QuorateError('usage', '--reload requires --tls');
     const reload = values.reload === undefined ? undefined : parseReloadSignal(values.reload);

@@ -2,13 +2,13 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { SYSTEMD_HARDENING_DIRECTIVES, quoteSystemdArgument } from '../systemd.ts';
 
-/** What a unit with ProtectHome and PrivateTmp cannot read. */
+/** Matches paths that a unit with ProtectHome and PrivateTmp cannot read. */
 const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /**
- * The systemd unit of `quorate watch`.
- * @param quorate its absolute path
- * @param words what it is given besides the `quorate.yaml` that is used here
+ * Renders the systemd unit for `quorate watch`.
+ * @param quorate the absolute path of quorate.
+ * @param words arguments for `quorate watch`, in addition to the current `quorate.yaml`.
  * @throws QuorateError `usage`.
  */
 export async function renderWatchSystemdUnit(
@@ -17,7 +17,8 @@ export async function renderWatchSystemdUnit(
   quorate: string,
   words: readonly string[],
 ): Promise<readonly string[]> {
-  if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user)) throw new QuorateError('usage', '--watch must be a valid user name');
+  if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user))
+    throw new QuorateError('usage', '--watch takes the name of the Unix user that runs quorate watch');
   const config = await context.config();
   if (words.length === 0 && (config?.watch.logs ?? []).length === 0) {
     throw new QuorateError('usage', 'no audit log was specified', {

@@ -134,7 +134,7 @@ export const command = defineCommand({
           'role-id': roleId,
           'secret-id-file': secretIdFile,
         } as const;
-        // It ends with the cluster, which is gone when the command ends.
+        // The token needs no revocation: it is valid only on the temporary cluster.
         return (await context.login(peer, auth, { lasting: true })).session;
       },
       quorate: await readQuorateBuildInfo(),
@@ -216,7 +216,7 @@ async function runAndReport<Result extends ScenarioResult>(
   return rehearsal.verified ? EXIT.done : EXIT.unverified;
 }
 
-/** Ends a kept cluster. What people have put into its folder since is theirs: it goes only when they say so. */
+/** Stops a kept cluster. Files that the user added to its folder are deleted only after confirmation. */
 async function stop(context: CommandContext, folder: string): Promise<void> {
   const { output, prompts } = context;
   const [{ stopRunningRehearsal, removeFilesAndEmptyFolders }, { run }] = await Promise.all([
@@ -237,13 +237,15 @@ async function stop(context: CommandContext, folder: string): Promise<void> {
   const fate = existsSync(folder) ? 'deleted the files of the rehearsal' : 'deleted the folder';
   output.result({ stopped, left: rest }, () => [
     `${stopped.length === 0 ? 'no peer was running' : `stopped ${stopped.join(', ')}`}; ${fate}`,
-    ...(rest.length === 0 ? [] : [`kept in ${folder}, because the rehearsal did not create them:`, ...shortened(rest)]),
+    ...(rest.length === 0
+      ? []
+      : [`kept these files in ${folder}, because the rehearsal did not create them:`, ...shortened(rest)]),
   ]);
 }
 
 const MAX_LISTED_FILES = 10;
 
-/** Files, and folders for what lies deeper. */
+/** Formats a short list of files, with deeply nested files collapsed into their folders. */
 function shortened(files: readonly string[]): string[] {
   const names = [...new Set(files.map((file) => file.replace(/^([^/]+\/[^/]+\/).*$/, '$1')))];
   const more = names.length - MAX_LISTED_FILES;

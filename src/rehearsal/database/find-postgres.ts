@@ -4,7 +4,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { isExecutableFile } from '../../core/programs/find-server-binary.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** A folder needs all of them: Debian and Homebrew's libpq put only some on PATH. */
+/** A folder must contain all of these: Debian and Homebrew's libpq put only some on PATH. */
 const PROGRAMS = ['initdb', 'postgres', 'psql'];
 const HOMEBREW_PREFIXES = ['/opt/homebrew', '/usr/local'];
 

@@ -33,9 +33,9 @@ const STOP_SIGNAL = 'SIGQUIT';
 const INHERITED_FOLDER = getFolderDescriptorPath(3);
 
 interface PostgresOptions {
-  /** The folder of its programs. */
+  /** The folder of PostgreSQL's programs. */
   readonly binaries: string;
-  /** A new folder for its data and its log. */
+  /** A new folder for the server's data and log. */
   readonly folder: string;
   readonly superuser: { readonly name: string; readonly password: string };
   readonly run: SubprocessRunner;
@@ -55,7 +55,10 @@ export class TemporaryPostgres {
   readonly #watchdog: CleanupWatchdog;
   #child: ChildProcess | undefined;
 
-  /** @throws QuorateError `program-failed` with the end of the log; `cancelled`. Then no process is left. */
+  /**
+   * Starts the server.
+   * @throws QuorateError `program-failed` with the end of the log; `cancelled`. No process is left after an error.
+   */
   static async start(options: PostgresOptions): Promise<TemporaryPostgres> {
     const account = process.geteuid?.() === 0 ? await findUnprivilegedAccount(options.run) : undefined;
     const [port = 0] = await reserveFreePorts(1);

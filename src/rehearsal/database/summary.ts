@@ -1,7 +1,7 @@
 import { renderScenarioSummary } from '../scenario/summary.ts';
 import type { DatabaseRehearsal } from './rehearse.ts';
 
-/** Renders the result of a database rehearsal for people. */
+/** Renders the result of a database rehearsal as text. */
 export function renderDatabaseRehearsalSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): string[] {
   const { username, proved, userDropped, loginRefused } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {

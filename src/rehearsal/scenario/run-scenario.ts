@@ -34,7 +34,7 @@ export interface ScenarioResult {
   readonly server: ServerProduct;
   readonly steps: readonly RehearsedStep[];
   readonly log: string;
-  /** Whether all checks of the scenario passed. */
+  /** Whether all of the scenario's checks passed. */
   readonly verified: boolean;
   readonly kept: boolean;
   /** Empty unless the servers are kept. */
@@ -45,14 +45,14 @@ export interface RehearsalScenarioContext {
   readonly directory: string;
   readonly transcript: ScenarioTranscript;
   readonly log: string;
-  /** Aborted by Ctrl-C, and also after a failure, to stop the work that runs beside the failed command. */
+  /** Aborted by Ctrl-C, and after a failure, to stop work that runs in parallel with the failed command. */
   readonly signal: AbortSignal;
   /** Registers a cleanup that runs when all commands have exited, unless the scenario completes and is kept. */
   readonly onDiscard: (cleanUp: () => Promise<unknown>) => void;
 }
 
 interface Scenario<Result> extends ScenarioShellOptions {
-  /** Completes "Starting ...". */
+  /** The servers' description, printed after "Starting". */
   readonly servers: string;
   readonly perform: (run: RehearsalScenarioContext) => Promise<Result>;
 }

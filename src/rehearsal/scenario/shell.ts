@@ -14,7 +14,7 @@ export const BIN_FOLDER = 'bin';
 const GATE = 'read -r go || exit; exec </dev/null';
 
 export interface ScenarioShellOptions {
-  /** The targets of more links, by their path in the rehearsal's folder. */
+  /** Targets of additional symlinks, by path in the rehearsal's folder. */
   readonly links: Readonly<Record<string, string>>;
   readonly variables?: Readonly<Record<string, string>>;
 }

@@ -9,7 +9,7 @@ import { startThrowawayCluster, type ThrowawayCluster } from '../../local-cluste
 import type { ServerBinary } from '../server-binary.ts';
 import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
 
-/** In the folder of the cluster. */
+/** Relative to the cluster's folder. */
 export const OPERATOR_TOKEN_FILE = 'operator.token';
 
 /**

@@ -14,7 +14,7 @@ interface Summary {
   readonly rows: Readonly<Record<string, string>>;
 }
 
-/** Renders the result of a scenario for people. */
+/** Renders the result of a scenario as text. */
 export function renderScenarioSummary(result: ScenarioResult, elapsedMs: number, summary: Summary): string[] {
   const { directory, log, verified, kept } = result;
   const { success, servers } = summary;

@@ -8,7 +8,7 @@ const INDENT = '    ';
 const MAX_QUOTED_LINES = 8;
 
 export interface RehearsedStep {
-  /** Stable, for scripts. */
+  /** A stable identifier for scripts. */
   readonly id: string;
   readonly title: string;
   /** `by` is the node or the person that runs the command. */
@@ -38,7 +38,11 @@ export class ScenarioTranscript {
     for (const line of wrapLines(text, 78, INDENT)) this.#say(`${INDENT}# ${line.trimStart()}`);
   }
 
-  /** @returns its standard output. @throws QuorateError `program-failed` unless the command succeeds. */
+  /**
+   * Runs a command.
+   * @returns its standard output.
+   * @throws QuorateError `program-failed` unless the command succeeds.
+   */
   async run(by: string, command: string): Promise<string> {
     const outcome = await this.attempt(by, command);
     if (outcome.status !== 0) throw this.describeFailure(`a command run by ${by} failed`, outcome);

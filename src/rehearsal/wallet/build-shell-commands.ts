@@ -47,7 +47,7 @@ function pipeToStore(command: string, node: RehearsalMpcNode): string {
   return `${command} | ${buildMpcNodeShellCommand('shares put', node)} --from-json ${WAIT}`;
 }
 
-/** Builds the assignment that selects a person's OpenPGP key, in place of their own machine. */
+/** Builds the GNUPGHOME assignment that selects a person's OpenPGP key, as all people share one machine here. */
 export function buildGnupgHomeEnvPrefix(directory: string, { gnupgHome }: SimulatedCustodian): string {
   return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
 }

@@ -52,7 +52,7 @@ export function renderWalletConfig(
   return renderYaml(config, { comment: 'A rehearsal: temporary clusters and simulated custodians on this machine.' });
 }
 
-/** The name shows in the output and in the record that the cluster is a temporary one. */
+/** Returns a name that marks the cluster as temporary in the output and the record. */
 function nameCluster({ region }: RehearsalMpcNode): string {
   return `${REHEARSAL_CLUSTER}-${region}`;
 }

@@ -35,7 +35,7 @@ const MESSAGE_BYTES = 4;
 const REFRESHED_EPOCH = 2;
 
 export interface WalletSignature {
-  /** The id of the step. */
+  /** The step's ID. */
   readonly step: string;
   /** Hexadecimal, like the signature. */
   readonly message: string;
@@ -124,7 +124,7 @@ export async function backUpShares({ directory, transcript }: WalletScenarioCont
   await Promise.all(
     REHEARSAL_MPC_NODES.map((node) => transcript.run(node.name, buildMpcNodeShellCommand('shares backup', node))),
   );
-  transcript.note('The backups were already written by "shares put --wait"; this step verified them.');
+  transcript.note('This step only verified the share backups: "shares put --wait" wrote them.');
   const parent = join(WALLET_REHEARSAL_FOLDERS.backups, MPC_NODE_TO_DESTROY_AND_RESTORE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
   if (name === undefined)

@@ -28,7 +28,7 @@ import { pollUntil } from '../../core/retry.ts';
 /* The steps from the loss of a node to the verified record of its restore. */
 
 const POLL_INTERVAL_MS = 50;
-/** Not the pair that drilled: any two custodians will do. */
+/** Differs from the pair in the drill, to show that any two custodians suffice. */
 const RESTORING_CUSTODIANS = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians.slice(-REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD);
 
 export async function simulateMpcNodeLoss({ directory, transcript }: WalletScenarioContext): Promise<void> {
@@ -56,7 +56,7 @@ export async function rehearseMpcNodeKeyReplacement(scene: WalletScenarioContext
   const { transcript } = scene;
   transcript.beginStep(
     'replace-key',
-    `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, pin it, and update the KV stores`,
+    `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, add it to quorate.yaml, and update the KV stores`,
   );
   const key = await rehearseMpcNodeEnrollment(scene, MPC_NODE_TO_DESTROY_AND_RESTORE);
   await transcript.run(

@@ -50,7 +50,8 @@ export interface WalletRehearsal extends ScenarioResult {
 /**
  * Takes a 2-of-2 wallet from key generation through the loss and restore of a node, with the real commands. No server,
  * command or agent is left running, unless the rehearsal completes and is to be kept.
- * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startThrowawayCluster` and `createSimulatedCustodians`.
+ * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startThrowawayCluster` and
+ * `createSimulatedCustodians`.
  */
 export function rehearseWallet(options: ScenarioOptions): Promise<WalletRehearsal> {
   return runScenario(options, {
@@ -111,7 +112,7 @@ async function runSteps(
   await rehearseMpcNodeKeyReplacement(scene);
   const record = await rehearseShareRestore(scene, backup);
   const recordVerified = await signAndVerifyRestoreCeremonyRecord(scene, record);
-  const second = await signMessage(scene, publicKey, 'sign-again', 'Sign again, with the restored share');
+  const second = await signMessage(scene, publicKey, 'sign-again', 'Sign another message, with the restored share');
   return { publicKey, signatures: [first, second], backup, record, recordVerified };
 }
 

@@ -1,7 +1,7 @@
 import type { SimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import type { ScenarioTranscript } from '../scenario/transcript.ts';
 
-/** The surroundings of the steps: running clusters and made-up people. */
+/** The context of the wallet steps: running clusters and simulated people. */
 export interface WalletScenarioContext {
   readonly directory: string;
   /** The address of each cluster, by region. */

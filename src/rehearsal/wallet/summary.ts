@@ -2,7 +2,7 @@ import { relative } from 'node:path';
 import { renderScenarioSummary } from '../scenario/summary.ts';
 import type { WalletRehearsal } from './rehearse.ts';
 
-/** Renders the result of a wallet rehearsal for people. */
+/** Renders the result of a wallet rehearsal as text. */
 export function renderWalletRehearsalSummary(rehearsal: WalletRehearsal, elapsedMs: number): string[] {
   const { directory, publicKey, signatures, record, recordVerified } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {

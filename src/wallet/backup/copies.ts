@@ -23,11 +23,11 @@ import {
 } from './manifest.ts';
 import { COMBINE_PASSPHRASE_PIECES_SCRIPT, renderRestoreInstructions } from './restore-instructions.ts';
 
-/** Where a node's backups go, and for whom. */
+/** The folders and custodians of a node's backups. */
 export interface BackupPlan extends ShareBackupDependencies {
-  /** Its `copies` are absolute paths. */
+  /** The paths in `copies` are absolute. */
   readonly config: WalletBackupConfig;
-  /** The node's own folder, whose loss the copies must outlive. */
+  /** The node's home folder. The copies must survive its loss. */
   readonly home: string;
 }
 
@@ -39,13 +39,13 @@ export interface BackupCopy {
   readonly written: boolean;
 }
 
-/** A backup in a folder, or the reason why that cannot be used. */
+/** A backup in a folder, or the reason why it is unusable. */
 type FoundBackup = { readonly folder: string } & ({ readonly backup: ShareBackup } | { readonly problem: string });
 
 /**
- * Makes sure that every folder of the plan holds the backup of a committed epoch, and reads each copy back. An existing
- * backup is copied rather than made again. Nothing is ever overwritten or deleted. A folder that fails does not keep the
- * others from getting their copy, which is reported before the error is thrown.
+ * Ensures that every folder of the plan holds the backup of a committed epoch, and reads each copy back. Copies an
+ * existing backup rather than creating another, and never overwrites or deletes one. If a folder fails, the others
+ * still get their copies, and the report is published before the error is thrown.
  * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createShareBackup`.
  */
 export async function ensureBackupCopies(
@@ -104,7 +104,7 @@ export async function ensureBackupCopies(
   throw new QuorateError(failure.code, failure.message, { hint: `${good} ${failure.hint ?? ''}` });
 }
 
-/** Reads the node's backups of an epoch in a folder, whole. Those for other custodians are left out. */
+/** Reads and verifies all files of a node's backups of an epoch in `parent`. Skips backups for other custodians. */
 export async function findBackups(
   wallet: Wallet,
   node: string,
@@ -146,7 +146,7 @@ async function readBackup(
 
 const formatBackupPrefix = (wallet: string, node: string, epoch: number): string => `${wallet}-${node}-epoch-${epoch}-`;
 
-/** The folder gets its name last, so that a killed write leaves nothing that looks like a backup. */
+/** Writes a copy under a temporary name and renames it, so that an interrupted write never looks like a backup. */
 async function writeCopy(parent: string, { signed, files }: ShareBackup): Promise<string> {
   const { wallet, node, epoch } = signed.manifest.header;
   const name = `${formatBackupPrefix(wallet, node, epoch)}${signed.hash.slice(0, 8)}`;
@@ -174,9 +174,9 @@ async function writeCopy(parent: string, { signed, files }: ShareBackup): Promis
 }
 
 /**
- * Whether a folder is on another file system than the node's keys. A missing folder is not created: it is usually a
- * mount that has failed.
- * @throws QuorateError `file-missing`; `policy` for a folder inside the node's own.
+ * Reports whether a folder is on a different file system from the node's keys. Does not create a missing folder, which
+ * usually means a failed mount.
+ * @throws QuorateError `file-missing`; `policy` for a folder inside the node's home.
  */
 export async function isOnSeparateFileSystem(folder: string, home: string): Promise<boolean> {
   const real = await realpath(folder).catch((error: unknown) => {

@@ -40,8 +40,8 @@ export interface ShareBackupDependencies {
 }
 
 /**
- * Encrypts the node's share of a committed epoch under a new passphrase, which only its custodians' pieces hold afterwards.
- * The result has been opened once with these pieces.
+ * Encrypts the node's share of a committed epoch with a new passphrase, which is kept only as the custodians' pieces.
+ * Tests the result by decrypting it with a threshold of the pieces.
  * @throws QuorateError `key-unusable`, and as `withDecryptedShare`.
  */
 export async function createShareBackup(

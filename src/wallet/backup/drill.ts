@@ -8,7 +8,7 @@ import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { statementHashSchema } from '../shares/signed-node-statement.ts';
 import { normaliseTextFile, type BackupManifestCustodian, type SignedBackupManifest } from './manifest.ts';
 
-/** A drill is a custodian's signed word that they decrypted their piece, and that it matched the manifest. */
+/** A drill is a custodian's signed confirmation that they decrypted their piece, and that it matched the manifest. */
 
 const DRILL_SIGNATURE_NAMESPACE = 'quorate-backup-drill';
 const DRILLS_FOLDER = 'drills';
@@ -22,7 +22,11 @@ const drillSchema = v.strictObject({
   time: v.pipe(v.string(), v.isoTimestamp()),
 });
 
-/** @returns the file of the drill; its signature lies beside it. @throws QuorateError as `SshKeygen.sign`. */
+/**
+ * Writes a signed drill.
+ * @returns the drill's file; its signature is beside it.
+ * @throws QuorateError as `SshKeygen.sign`.
+ */
 export async function recordBackupDrill(
   folder: string,
   { hash }: SignedBackupManifest,

@@ -44,9 +44,9 @@ const manifestSchema = v.strictObject({
   shares: statementHashSchema,
   threshold: v.pipe(v.number(), v.integer(), v.minValue(2)),
   custodians: v.array(custodianSchema),
-  /** The hash of the custodians, as statements name them. */
+  /** Hash of the threshold and custodians, as used in backup reports. */
   madeFor: statementHashSchema,
-  /** The staged shares and the commit record of the epoch, for the case that every store is lost. */
+  /** The epoch's staged statements and commit record, in case every KV store is lost. */
   statements: v.array(publishedEpochStatementSchema),
 });
 
@@ -88,8 +88,8 @@ export async function readBackupManifest(folder: string): Promise<SignedBackupMa
 }
 
 /**
- * Checks that the node's pinned key signed the manifest, and that all nodes committed the share in it.
- * @returns the epoch as the manifest's statements describe it.
+ * Verifies that the node's pinned key signed the manifest, and that all nodes committed the share in it.
+ * @returns the epoch's state, computed from the manifest's statements.
  * @throws QuorateError `backup-invalid`.
  */
 export function verifyBackupManifest(
@@ -108,8 +108,8 @@ export function verifyBackupManifest(
   const view = computeWalletState(wallet, manifest.statements).epochs.get(epoch);
   if (view !== undefined && findCommittedShareHeader(wallet, view, node)?.hash === hash) return view;
   throw invalidBackupError(
-    `the backup manifest has no commit record for epoch ${epoch} signed by the nodes in quorate.yaml`,
-    'Use the version of quorate.yaml that lists the nodes and signing keys of the time when the backed-up share was created.',
+    `the backup manifest does not prove that the MPC nodes in quorate.yaml approved this share (key share epoch ${epoch})`,
+    'Use the version of quorate.yaml that was current when the backed-up share was created: it has the right MPC nodes and signing keys.',
   );
 }
 
@@ -124,7 +124,7 @@ export async function readBackupFile(folder: string, file: string, hash?: string
   throw invalidBackupError(`${join(folder, file)} is corrupt: its checksum does not match the manifest`);
 }
 
-/** The path and the hash of each encrypted file of a backup. */
+/** Returns the path and hash of each encrypted file of a backup. */
 export function listEncryptedBackupFiles({
   shares,
   custodians,
@@ -135,7 +135,7 @@ export function listEncryptedBackupFiles({
   ];
 }
 
-/** The problems of the encrypted files in a backup's folder, one message for each. */
+/** Returns one message for each encrypted file of a backup that is missing, unreadable or corrupt. */
 export async function findCorruptBackupFiles(folder: string, { manifest }: SignedBackupManifest): Promise<string[]> {
   const problems: string[] = [];
   for (const [file, hash] of listEncryptedBackupFiles(manifest)) {
@@ -147,7 +147,7 @@ export async function findCorruptBackupFiles(folder: string, { manifest }: Signe
   return problems;
 }
 
-/** A text file as quorate wrote it, after an archiver, mail program or editor has changed its encoding or line ends. */
+/** Undoes changes that an archiver, mail program or editor made to a text file's encoding or line endings. */
 export function normaliseTextFile(bytes: Uint8Array): Uint8Array {
   const text = new TextDecoder().decode(tryConvertToUtf8(bytes));
   return new TextEncoder().encode(`${text.replaceAll(/\r\n?/g, '\n').trimEnd()}\n`);

@@ -7,7 +7,7 @@ import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { isStatementSignedWithKey, signNodeStatement } from '../shares/signed-node-statement.ts';
 import type { SignedBackupManifest } from './manifest.ts';
 
-/** The way of a piece from a remote custodian to the restoring node: HPKE to a key that exists for one invitation. */
+/** Transport of a backup piece from a remote custodian to the restoring node: HPKE, with a new key per invitation. */
 
 const FORMAT = 'quorate-restore-request/1';
 const INFO = new TextEncoder().encode(FORMAT);
@@ -18,13 +18,16 @@ export interface PassphrasePieceRequest {
   readonly signature: string;
 }
 
-/** In base64. */
+/** Both fields are in base64. */
 interface EncryptedPiece {
   readonly enc: string;
   readonly ciphertext: string;
 }
 
-/** The private key is never stored, so the receipts in a record cannot be opened once the process has ended. */
+/**
+ * Creates a signed request for backup pieces, and a function that decrypts the replies. The private key is never
+ * stored, so the receipts in a record cannot be decrypted after the process exits.
+ */
 export async function createPassphrasePieceReceiver(
   node: MpcNode,
   backup: SignedBackupManifest,
@@ -46,7 +49,10 @@ export async function createPassphrasePieceReceiver(
   return { request: { ...unsigned, signature }, open };
 }
 
-/** Only the node's present key counts: a former one may be stolen. @throws QuorateError `invitation-invalid`. */
+/**
+ * Verifies the request with the node's current key only: a former key may be stolen.
+ * @throws QuorateError `invitation-invalid`.
+ */
 export function verifyPassphrasePieceRequest(
   wallet: Wallet,
   backup: SignedBackupManifest,
@@ -57,9 +63,9 @@ export function verifyPassphrasePieceRequest(
   if (isStatementSignedWithKey(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
-    `the invitation to restore a backup was not signed with ${node}'s signing key in your quorate.yaml`,
+    `the invitation file, which asks you to help restore a backup, was not signed with ${node}'s signing key in your quorate.yaml`,
     {
-      hint: 'Do not submit your piece of the backup passphrase. If the node has a new signing key, first get the reviewed quorate.yaml from its usual source.',
+      hint: 'The invitation may be forged: do not submit your piece of the backup passphrase. If the MPC node has a new signing key, first get the reviewed quorate.yaml from the source that you normally use.',
     },
   );
 }

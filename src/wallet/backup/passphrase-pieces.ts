@@ -20,7 +20,7 @@ import {
 
 export const BACKUP_PASSPHRASE_BYTES = 32;
 
-/** The caller wipes the pieces. */
+/** Splits the passphrase bytes into Shamir shares. The caller wipes the pieces. */
 export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
   return (await splitSecret(bytes, count, threshold)).map((share) => {
     try {
@@ -31,7 +31,7 @@ export async function splitPassphrase(bytes: Uint8Array, count: number, threshol
   });
 }
 
-/** The bytes of a piece as a person may have typed or saved it; undefined for any other text. */
+/** Decodes a piece that a person typed or saved. Returns undefined if the text is not a piece. */
 function decodePiece(piece: Secret): Uint8Array | undefined {
   const text = piece.expose(tryConvertToUtf8);
   try {
@@ -41,7 +41,7 @@ function decodePiece(piece: Secret): Uint8Array | undefined {
   }
 }
 
-/** @throws QuorateError `share-owner` for a name that the manifest does not have. */
+/** @throws QuorateError `share-owner` if the manifest has no custodian with that name. */
 export function findBackupCustodian({ custodians }: BackupManifest, name: string): BackupManifestCustodian {
   const found = custodians.find(
     (one) => slugifyCustodianName(one.name) === slugifyCustodianName(name.normalize('NFC')),
@@ -86,7 +86,7 @@ export function identifyPassphrasePieceOwner(
 }
 
 /**
- * Opens `shares.pgp` with a threshold of different pieces.
+ * Decrypts `shares.pgp` with a threshold of distinct pieces.
  * @returns the salt and the share, which match the manifest's header. The caller wipes them.
  * @throws QuorateError `backup-invalid`, `share-invalid`.
  */

@@ -1,6 +1,6 @@
 import { type BackupManifest, BACKUP_MANIFEST_FILE, PASSPHRASE_PIECES_FOLDER, BACKUP_SHARES_FILE } from './manifest.ts';
 
-/** The files with which a backup is opened without quorate. */
+/** A script that is stored with each backup, so that it can be decrypted without quorate. */
 
 export const COMBINE_PASSPHRASE_PIECES_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
 # Shamir's scheme over GF(2^8) with the polynomial of AES; the last byte is x.

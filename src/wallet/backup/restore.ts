@@ -29,9 +29,9 @@ import {
   verifyBackupManifest,
 } from './manifest.ts';
 
-/** How a backup relates to the node that is to get it. */
+/** The state of the node on which a backup is to be restored, relative to that backup. */
 export interface BackupRestoreState {
-  /** The last epoch that the node's state or its store knows to be committed. */
+  /** The latest committed epoch, according to the node's local state or its KV store. */
   readonly committed: number;
   /** Whether the node's store has the backup's commit record. */
   readonly isInStore: boolean;
@@ -39,7 +39,10 @@ export interface BackupRestoreState {
   readonly isPresent: boolean;
 }
 
-/** Changes nothing. @throws QuorateError `backup-invalid`, `state-missing`, and as the store does. */
+/**
+ * Checks that a backup can be restored on this node. Changes nothing.
+ * @throws QuorateError `backup-invalid`, `state-missing`, and as the store does.
+ */
 export async function checkBackupRestorable(
   wallet: Wallet,
   node: MpcNode,
@@ -82,9 +85,9 @@ async function canRead(wallet: Wallet, node: MpcNode, epoch: ShareEpochState): P
 }
 
 /**
- * Stores the share of a backup of the committed epoch again, encrypted to this node, and reads it back. The other nodes
- * have nothing to do. Repeating it changes nothing.
- * @param manifest has passed `checkBackupRestorable`.
+ * Restores the committed epoch's share from a backup: encrypts it to this node, stores it and reads it back.
+ * Idempotent, and needs no action from the other nodes.
+ * @param manifest must have passed `checkBackupRestorable`.
  * @throws QuorateError `epoch-conflict` when another epoch is committed; `share-invalid`, `commitment-mismatch`.
  */
 export function restoreShare(
@@ -121,8 +124,9 @@ export function restoreShare(
 }
 
 /**
- * Stages the share of a backup of an earlier epoch as the next epoch. Every other node has to go back to that epoch too.
- * @returns the new epoch. @throws QuorateError as `stage`.
+ * Stages the share from a backup of an earlier epoch as the next epoch. All other nodes must revert to it too.
+ * @returns the new epoch.
+ * @throws QuorateError as `stageShare`.
  */
 export async function stageShareFromBackup(
   wallet: Wallet,

@@ -11,8 +11,8 @@ const VERIFIER_TIMEOUT_MS = 60_000;
 type Headers = readonly Omit<ShareHeader, 'hash'>[];
 
 /**
- * Runs a wallet's verifier on an epoch's public data, and on a node's share where one is given.
- * @throws QuorateError `commitment-mismatch` when it refuses; `program-missing`, `program-failed`.
+ * Runs a wallet's verifier on an epoch's public data, and on a node's share if `own` is given.
+ * @throws QuorateError `commitment-mismatch` if the verifier rejects the input; `program-missing`, `program-failed`.
  */
 export async function verifyShareWithExternalProgram(
   context: CommandContext,
@@ -66,7 +66,7 @@ export async function verifyShareWithExternalProgram(
   );
 }
 
-/** As `verifyShareWithExternalProgram` without a share. Such a verifier has never had to be installed on every machine. */
+/** Runs the verifier on public data only. Warns if it is missing: such a verifier need not be on every machine. */
 export async function verifyCommitmentWithExternalProgram(
   context: CommandContext,
   program: string,
@@ -82,7 +82,7 @@ export async function verifyCommitmentWithExternalProgram(
   }
 }
 
-/** The wallet's verifier as a node runs it; undefined where the wallet has none. */
+/** Returns the function with which a node runs the wallet's verifier, or undefined if the wallet has none. */
 export function createExternalShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
   if (verifier === undefined) return undefined;
   const { program, readsShare } = verifier;

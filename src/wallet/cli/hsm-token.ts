@@ -8,7 +8,7 @@ import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts
 import type { hsmTokenOptions } from '../../hsm/cli/open-session.ts';
 import type { HsmPinOptionValues } from '../../hsm/cli/pin-options.ts';
 
-/** Which token holds the keys of a node, in its folder; no secret. */
+/** Schema of the file in a node's folder that identifies the HSM token with its keys. Contains no secret. */
 const schema = v.strictObject({
   module: v.pipe(v.string(), v.regex(/^\//)),
   serial: v.string(),
@@ -16,12 +16,15 @@ const schema = v.strictObject({
 });
 type NodeHsmToken = v.InferOutput<typeof schema>;
 
-/** What a token may be chosen by. */
+/** The options that select an HSM token. */
 export type HsmTokenOptionValues = Partial<Record<keyof typeof hsmTokenOptions, string>>;
 
 const getTokenFilePath = (home: string): string => join(home, 'token.json');
 
-/** The token that holds the keys of the node in `home`; undefined where they are in files. @throws QuorateError `file-invalid`. */
+/**
+ * Returns the HSM token with the keys of the node in `home`, or undefined if the keys are in files.
+ * @throws QuorateError `file-invalid`.
+ */
 export async function readNodeHsmToken(home: string): Promise<NodeHsmToken | undefined> {
   const text = await readTextFile(getTokenFilePath(home)).catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
@@ -39,7 +42,10 @@ export async function readNodeHsmToken(home: string): Promise<NodeHsmToken | und
   );
 }
 
-/** Remembers the token. @throws QuorateError `file-exists` for another one. */
+/**
+ * Records which HSM token has the node's keys.
+ * @throws QuorateError `file-exists` if another token is recorded.
+ */
 export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promise<void> {
   const before = await readNodeHsmToken(home);
   if (before === undefined) {
@@ -48,12 +54,12 @@ export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promi
   }
   if (before.module === token.module && before.serial === token.serial) return;
   throw new QuorateError('file-exists', `the node in ${home} already has its keys in another HSM token`, {
-    hint: 'Use that HSM token, or a different --home folder: each node needs its own.',
+    hint: 'Use the HSM token that the node was enrolled with. For another MPC node, use a separate --home folder.',
   });
 }
 
 /**
- * A session with a token that may write, logged in, until `close`; and which token that is, where `choice` leaves it open.
+ * Opens a logged-in read-write session that lasts until `close`, and returns the token that `choice` selected.
  * @throws QuorateError as `withHsmSession`.
  */
 export async function openNodeHsmSession(

@@ -25,7 +25,7 @@ export const walletArgument = { name: 'WALLET', description: 'name of a wallet i
 export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
 
 /**
- * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.
+ * Opens this machine's node of the wallet, with its verifier and backup folders, until the command exits.
  * @throws QuorateError as `openNodeKeys` and `connectToNodeKvStore`.
  */
 export async function loadMpcNodeAndLogIn(
@@ -37,7 +37,7 @@ export async function loadMpcNodeAndLogIn(
   return (await loadMpcNodeWithDeferredLogin(context, known, values, options))();
 }
 
-/** As `loadMpcNodeAndLogIn`, but the login waits for the call of the result: its token may not outlast a long input. */
+/** Like `loadMpcNodeAndLogIn`, but logs in when the result is called: the token could expire during a long input. */
 export async function loadMpcNodeWithDeferredLogin(
   context: CommandContext,
   known: WalletWithConfig,
@@ -76,8 +76,8 @@ async function connectNode(
 }
 
 /**
- * The backup that quorate.yaml describes for a node, with absolute paths.
- * @throws QuorateError `usage` where it describes none; `policy` when two nodes share a custodian.
+ * Returns a node's backup settings from quorate.yaml, with absolute paths.
+ * @throws QuorateError `usage` if there are none; `policy` when two nodes share a custodian.
  */
 export async function loadBackupPlan(
   context: CommandContext,

@@ -14,33 +14,33 @@ import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { createUnavailableSigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 
-/** A wallet as quorate.yaml describes it, and as its statements are checked against it. */
+/** A wallet, with the settings needed to reach its nodes' KV stores. */
 export interface WalletWithConfig {
   readonly wallet: Wallet;
-  /** Where the nodes keep their shares: those of them that are known. */
+  /** The known locations of the nodes' shares, by node. */
   readonly places: ReadonlyMap<string, ShareLocation>;
-  /** The root certificates for TLS between the nodes, by node: those that are pinned. */
+  /** The pinned root certificates for TLS between the nodes, by node. */
   readonly tlsRoots: ReadonlyMap<string, string>;
-  /** The part of quorate.yaml that describes the wallet, unless options and environment do. */
+  /** The wallet's section of quorate.yaml. Absent if the wallet is defined by options and environment variables. */
   readonly config?: WalletConfig;
   /**
-   * Nodes that share a cluster, where that is accepted: by what is described, and by the ids that the clusters give
-   * themselves. @throws QuorateError `policy` where it is not accepted.
+   * Returns the groups of nodes that share a cluster, according to the configuration and the cluster IDs in `ids`.
+   * @throws QuorateError `policy` if there are any, unless `accept-shared-root` is set.
    */
   readonly sharedBy: (ids?: ReadonlyMap<string, string>) => NodesSharingClusters;
 }
 
-/** Where a node keeps its share, and how to get there. */
+/** The location of a node's share, and the settings to connect to it. */
 interface ShareLocation extends Pick<WalletConfig['nodes'][string], 'mount'> {
   readonly choice: ClusterSelection;
-  /** In which it is, and the node's login too; an operator's login is the cluster's. */
+  /** The namespace of the KV mount and of the node's auth method. Operators log in with the cluster's settings. */
   readonly namespace?: string;
   readonly auth?: AuthSettings;
-  /** The id that the cluster must have. */
+  /** The expected cluster ID. */
   readonly clusterId?: string;
 }
 
-/** The option of every command that reads a wallet from quorate.yaml. */
+/** Options of every command that reads a wallet from quorate.yaml. */
 export const walletOptions = {
   'accept-shared-root': {
     description: 'continue even if nodes share a cluster, where a root token can read all their KV stores',
@@ -58,14 +58,15 @@ export const nodeOptions = {
 
 const DEFAULT_NODE_HOME = '/var/lib/quorate';
 
-/** A wallet, and the part of quorate.yaml that describes it. */
+/** A wallet that is defined in quorate.yaml. */
 export interface ConfiguredWallet extends WalletWithConfig {
   readonly config: WalletConfig;
 }
 
 /**
- * @throws QuorateError `usage` when quorate.yaml has no such wallet; `policy` where nodes share a place, or a cluster
- * and nobody accepts that; as `Context.config`.
+ * Loads a wallet from quorate.yaml.
+ * @throws QuorateError `usage` if there is no such wallet; `policy` if nodes share a KV path, or share a cluster
+ * without `accept-shared-root`; as `CommandContext.config`.
  */
 export async function loadConfiguredWallet(
   context: CommandContext,
@@ -106,7 +107,10 @@ export function resolveMpcNodeHomeFolder(context: CommandContext, home: string |
   return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? DEFAULT_NODE_HOME);
 }
 
-/** Where a node of the wallet keeps its share. @throws QuorateError `usage` (no such node). */
+/**
+ * Returns the location of a node's share.
+ * @throws QuorateError `usage` (no such node).
+ */
 export function getShareLocation({ wallet, places }: WalletWithConfig, node: string): ShareLocation {
   const place = places.get(node);
   if (place !== undefined) return place;
@@ -115,7 +119,7 @@ export function getShareLocation({ wallet, places }: WalletWithConfig, node: str
   });
 }
 
-/** @throws QuorateError `cluster-mismatch`, where an id is pinned and the cluster has another. */
+/** @throws QuorateError `cluster-mismatch` if an ID is pinned and the cluster has a different one. */
 export function assertNodeClusterId(node: string, pinned: string | undefined, id: string | undefined): void {
   if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
   throw new QuorateError(
@@ -134,26 +138,29 @@ export async function fetchSessionClusterId(
   return (await peer.sealStatus({ signal: context.signal })).clusterId;
 }
 
-/** Which node this machine is: the option, else QUORATE_NODE_NAME. @throws QuorateError `usage`. */
+/**
+ * Returns this machine's node name from the option, or else from QUORATE_NODE_NAME.
+ * @throws QuorateError `usage`.
+ */
 export function resolveNodeName(context: CommandContext, node: string | undefined): string {
   const name = node ?? context.env['QUORATE_NODE_NAME'];
   if (name !== undefined && name !== '') return name;
   throw new QuorateError('usage', 'no MPC node specified: use --node NAME, or set QUORATE_NODE_NAME');
 }
 
-/** What says which node this machine is, and how its token is opened. */
+/** The options that identify this machine's node and unlock its HSM token. */
 export type MpcNodeOptionValues = OptionValues<typeof nodeOptions>;
 
-/** This machine, as a node of a wallet that has not logged in yet. */
+/** This machine's node with its keys open, before it logs in to Vault. */
 export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
   readonly close: () => void;
 }
 
 /**
- * The keys of this machine, as a node of the wallet, in files or in its token. Close them.
- * @param reading the command only reads shares, which a node can do without its signing key.
- * @throws QuorateError `usage` without a name; `file-missing`, `hsm-key-missing` or `key-unusable` when it does not have
- * the pinned signing key.
+ * Opens this machine's node keys, from files or from its HSM token. The caller closes them.
+ * @param reading true if the command only reads shares, which needs no signing key.
+ * @throws QuorateError `usage` without a node name; `file-missing`, `hsm-key-missing` or `key-unusable` if the node
+ * lacks the pinned signing key.
  */
 export async function openNodeKeys(
   context: CommandContext,
@@ -184,8 +191,8 @@ function withLostTokenHint(error: unknown): never {
   if (!isQuorateError(error, 'hsm-token-missing') && !isQuorateError(error, 'hsm-token-uninitialised')) throw error;
   throw new QuorateError(error.code, error.message, {
     hint:
-      "Connect the node's HSM. If it is lost, run quorate shares enroll with a new HSM token and an empty --home, and then " +
-      'quorate shares replace-key, which lists the steps to restore the share.',
+      "Connect the MPC node's HSM. If it is lost, run quorate shares enroll with a new HSM token and an empty --home. " +
+      'Then run quorate shares replace-key, which lists the steps to restore the share.',
   });
 }
 
@@ -198,15 +205,14 @@ function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home:
   }
   return new QuorateError('key-unusable', `the signing key in ${home} does not match ${node}'s key in quorate.yaml`, {
     hint:
-      'Check --node and --home. If the key is new, have an operator pin it and distribute the changed file to every machine: ' +
+      'Check --node and --home. If this signing key is new, have an operator add it to quorate.yaml with the following command, and copy that file to every machine: ' +
       `quorate shares replace-key ${wallet.name} --node ${node} --key ${key}`,
   });
 }
 
 /**
- * Logs a node in where its shares are.
- * @throws QuorateError `usage` (no such node), `cluster-mismatch` (another cluster than the one that is pinned), and as
- * logins do.
+ * Logs a node in to the cluster that stores its shares.
+ * @throws QuorateError `usage` (no such node), `cluster-mismatch` (not the pinned cluster), and login errors.
  */
 export async function connectToNodeKvStore(
   context: CommandContext,
@@ -216,11 +222,11 @@ export async function connectToNodeKvStore(
   for (const line of formatSharedClusterWarnings(known.sharedBy())) context.output.warn(line);
   const { choice, mount, namespace, auth, clusterId: pinned } = getShareLocation(known, name);
   const where = namespace === undefined ? choice : { ...choice, homeNamespace: namespace };
-  // Loaded once the connection is under way, so that neither waits for the other.
+  // Load the module while the connection is being established, so that neither waits for the other.
   const loading = new Promise((resolve) => setImmediate(resolve)).then(() => import('../shares/kv-store.ts'));
   const { session } = await logInToCluster(context, where, { unchecked: true, ...omitUndefined({ auth }) }).catch(
     async (error: unknown) => {
-      // Another cluster does not know the login: nobody is to issue a new one for that.
+      // A different cluster also denies the login. Report that, so that no operator issues new credentials for it.
       if (pinned !== undefined && isQuorateError(error, 'denied')) {
         const { peers } = await context.cluster(where);
         const asked = peers.map((peer) => peer.sealStatus({ signal: context.signal }).catch(() => undefined));
@@ -237,12 +243,12 @@ export async function connectToNodeKvStore(
 
 type Clusters = Readonly<Record<string, ClusterConfig>>;
 
-/** Nodes that share a cluster; whoever is root there reads the stores of all of them. */
+/** Groups of nodes that share a cluster, whose root token can read all their KV stores. */
 export type NodesSharingClusters = readonly (readonly string[])[];
 
 /**
- * The nodes that share a cluster by what quorate.yaml says: one address or one pinned id is one cluster, whatever names
- * it has. What the clusters themselves say comes to that with `live`, their ids by node.
+ * Returns the groups of nodes that share a cluster. Clusters with a common address or ID are the same, whatever their
+ * names in quorate.yaml. `live` adds the IDs that the clusters report, by node.
  */
 function findSharedClusters(
   { nodes }: WalletConfig,
@@ -269,16 +275,16 @@ function findSharedClusters(
   return groups.filter(({ members }) => members.length > 1).map(({ members }) => members);
 }
 
-/** @throws QuorateError `policy`, unless that is accepted. */
+/** @throws QuorateError `policy` if nodes share a cluster, unless `accepted`. */
 function assertSeparateClusters(wallet: string, shared: NodesSharingClusters, accepted: boolean): void {
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
-    hint: "Give each MPC node its own cluster, or set accept-shared-root: true. A root token there can read both nodes' KV stores.",
+    hint: "Give each MPC node its own cluster: a root token on a shared cluster can read both nodes' KV stores. To accept that risk, set accept-shared-root: true.",
   });
 }
 
-/** @throws QuorateError `policy`: two nodes that write to one place would overwrite each other. */
+/** @throws QuorateError `policy` if two nodes have the same KV path, where they would overwrite each other. */
 function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
   const places = new Map<string, string>();
   for (const [node, { cluster, namespace, mount }] of Object.entries(nodes)) {

@@ -149,7 +149,7 @@ export function writeShare({ scheme, index, commitment, run, share, epoch }: New
 function readDescriptor(): Uint8Array {
   const value = process.env[DESCRIPTOR_VARIABLE];
   if (value === undefined) {
-    const message = `the program was not started by quorate node boot, or has already read its handover: ${DESCRIPTOR_VARIABLE} is not set`;
+    const message = `the program was not started by quorate node boot, or has already read its key shares: ${DESCRIPTOR_VARIABLE} is not set`;
     throw new NodeError('handover-missing', message, BOOT_HINT);
   }
   const descriptor = /^\d+$/.test(value) ? Number(value) : -1;

@@ -16,25 +16,25 @@ import {
   getAclPolicyPath,
 } from './policies.ts';
 
-/** A node as a setup needs to know it: a part of its description in `quorate.yaml`. */
+/** The part of a node's entry in `quorate.yaml` that the setup needs. */
 interface SetupNode {
   readonly mount: string;
   readonly network: readonly string[];
   readonly role?: MpcNodeAuthRoleConfig | undefined;
-  /** How it logs in: `mount`, `role` and `role-id` are taken from there where the role does not name them. */
+  /** The node's auth settings, which supply `mount`, `role` and `role-id` if the role does not set them. */
   readonly auth?: MpcNodeAuthSettings | undefined;
 }
 
 /**
- * Old versions of an entry hold ciphertext whose key is destroyed, or what was stated before: kept, so that a wrong
- * write can be taken back by the store's administrator, but not for ever.
+ * Old KV versions hold earlier statements, or ciphertext whose key is destroyed. A limited number is kept, so that an
+ * administrator can undo a bad write.
  */
 const MAX_KV_VERSIONS = 32;
 
 /**
- * What a node of a wallet needs on its own server, in the order in which it is written.
- * @param certificate the PEM that the role's `certificate` names.
- * @throws QuorateError `policy` when the role and the login of a node do not fit.
+ * Returns the Vault resources that a node needs on its cluster, in the order in which to write them.
+ * @param certificate the PEM content of the role's `certificate` file.
+ * @throws QuorateError `policy` if the node's role and auth settings use different methods.
  */
 export function buildMpcNodeVaultResources(
   wallet: string,
@@ -110,13 +110,13 @@ function roleResources(
     {
       path: `sys/auth/${mount}`,
       data: { type: role.method },
-      // Somebody else must have said whose tokens such a mount believes.
+      // These mounts must already be configured with the token issuer that they trust.
       kind: role.method === 'kubernetes' || role.method === 'jwt' ? 'foreign' : 'mount',
     },
     createVaultResource(path, {
       token_policies: [getNodePolicyName(wallet, node)],
       token_no_default_policy: true,
-      // Nothing is written for one: a fleet that boots at once costs the server no disk.
+      // Batch tokens are not persisted, so many nodes booting at once cause no disk writes for tokens.
       token_type: 'batch',
       token_ttl: role.ttl,
       token_max_ttl: role.ttl,

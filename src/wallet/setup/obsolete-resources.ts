@@ -51,8 +51,8 @@ export interface ObsoleteNodeResources {
 const ROLE_METHODS = ['approle', 'cert', 'jwt', 'kubernetes'] as const;
 
 /**
- * Groups nodes by what the servers report, because the file and the environment can name one namespace in several ways.
- * Every namespace has a token mount with a unique accessor.
+ * Groups nodes by cluster ID and token mount accessor, which is unique to a namespace. Names are not enough: the file
+ * and the environment can name one namespace in several ways.
  */
 export function groupNodesByNamespace(
   nodes: readonly (MpcNodeVaultAdminSession & { readonly mounts: AuthMounts })[],
@@ -94,7 +94,7 @@ export async function findObsoleteNodeResources(
     let isInUse = false;
     for (const role of roles.filter((one) => grantsPolicy(one, name))) {
       const isFromSetup = isGenerated && hasGeneratedRoleSettings(role.settings);
-      // After a rename, the hand-made role of a node still grants the policy with the old name.
+      // After a rename, a node's manually created role still grants the policy with the old name.
       const users = owner === undefined ? nodes : [owner];
       if (users.some(({ config }) => logsInWith(config, role.path))) {
         isInUse = true;
@@ -102,7 +102,7 @@ export async function findObsoleteNodeResources(
         isInUse = true;
         if (isFromSetup)
           warn(
-            `${role.path} grants the policy ${name}, and was kept because a node has no role in quorate.yaml. Delete the role if no node uses it.`,
+            `${role.path} grants the policy ${name}, and was kept because a node without a role in quorate.yaml may log in with it. Delete the role if no node uses it.`,
           );
       } else if (isFromSetup) {
         result.leftovers.push(describeStaleRole(role));
@@ -119,7 +119,7 @@ export async function findObsoleteNodeResources(
       );
     else if (isInUse)
       warn(
-        `the policy ${name} belongs to no node in this namespace, and was kept because a node's role may need it. Give that role the node's current policy.`,
+        `the policy ${name} is for a node that is no longer in this namespace, but was kept because a role that a current node may use still grants it. Change that role to grant the node's current policy.`,
       );
     else result.leftovers.push({ path: getAclPolicyPath(name), lines: [] });
   }
@@ -130,7 +130,7 @@ interface WalletPolicy {
   readonly name: string;
   /** The node whose policy this is; undefined if the node is no longer in this namespace. */
   readonly owner: MpcNodeVaultAdminSession | undefined;
-  /** False for an obsolete policy whose text a setup did not write. */
+  /** False for an obsolete policy that the setup did not write, and for another wallet's policy of the same name. */
   readonly isGenerated: boolean;
 }
 

@@ -5,9 +5,11 @@ import { getEncryptedSharesKvPath, getEpochStatementsKvPath } from '../shares/kv
 export const getAclPolicyPath = (name: string): string => endpointPath('writeAclPolicy', { name });
 
 export const getWalletPolicyPrefix = (wallet: string): string => `quorate-shares-${wallet}-`;
-/** The name of a node's policy, which reaches the node's entries of one wallet and nothing else. */
+/** Returns the name of a node's policy, which grants access only to the node's entries for one wallet. */
 export const getNodePolicyName = (wallet: string, node: string): string => `${getWalletPolicyPrefix(wallet)}${node}`;
-/** The name of the operators' policy, which allows relaying statements between stores and reaches no share. */
+/**
+ * Returns the name of the operators' policy, which allows copying statements between stores, but no access to shares.
+ */
 export const getOperatorPolicyName = (wallet: string, node: string): string =>
   `${getNodePolicyName(wallet, node)}-operator`;
 
@@ -17,7 +19,7 @@ export function renderOperatorPolicy(mount: string, wallet: string): string {
   return renderPolicyHcl([readWrite(mount, getEpochStatementsKvPath(mount, wallet).path)]);
 }
 
-/** Returns the node policy as versions without shares in parts wrote it. Servers still hold this exact text. */
+/** Renders the node policy of versions that did not store shares in parts. Servers still hold this exact text. */
 export function renderLegacyNodePolicy(mount: string, wallet: string): string {
   return renderPolicyHcl(
     [getEncryptedSharesKvPath(mount, wallet), getEpochStatementsKvPath(mount, wallet)].map(({ path }) =>

@@ -49,7 +49,7 @@ export async function planSecretIdFiles(
   return files;
 }
 
-/** A dangling link counts too: the secret must not be written to its target. */
+/** Reports whether the path exists. A dangling link counts: the secret must not be written to its target. */
 async function hasEntry(path: string): Promise<boolean> {
   try {
     await lstat(path);

@@ -27,9 +27,9 @@ import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 
 /**
- * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node has
- * lost, it abandons only that share: the other nodes stop waiting, and this node can take part in the next epoch.
- * @throws QuorateError `epoch-conflict` when this node has signed the commit record and can read its share, or when fewer
+ * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node
+ * has lost, gives up only that share: the other nodes stop waiting, and this node can take part in the next epoch.
+ * @throws QuorateError `epoch-conflict` if this node has signed the commit record and can read its share, or if fewer
  * than a threshold of other nodes have acknowledged theirs; `epoch-stale`; `node-busy`.
  */
 export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: number): Promise<'epoch' | 'share'> {
@@ -42,11 +42,11 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
       return 'epoch';
     }
     if (current.acknowledged.size < wallet.threshold) {
-      const needed = `${wallet.threshold} nodes have acknowledged their shares`;
+      const needed = `${wallet.threshold} nodes have reported that they can read theirs`;
       throw shareRefreshConflictError(
         wallet,
         epoch,
-        `this MPC node can only abandon its lost key share once ${needed}`,
+        `this MPC node can only continue without its lost key share once ${needed}`,
       );
     }
     await saveCommittedEpoch(wallet, node, current);
@@ -57,9 +57,10 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
 }
 
 /**
- * Without this node's signature the epoch's commit record can never exist. The decision is on disk and published before
- * the share is destroyed; if the process is killed in between, `discardFailedShareRefreshes` finishes the work.
- * @throws QuorateError `epoch-conflict` when this node has signed the commit record, or that of an earlier open epoch.
+ * Abandons an epoch, whose commit record can never be completed without this node's signature. The decision is saved
+ * and published before the share is destroyed. If the process is killed in between, `discardFailedShareRefreshes`
+ * finishes the work.
+ * @throws QuorateError `epoch-conflict` if this node has signed the commit record, or that of another open epoch.
  */
 export async function abandonShareRefresh(
   wallet: Wallet,
@@ -96,16 +97,16 @@ export async function abandonShareRefresh(
   await destroyShareVersion(node, epoch);
 }
 
-/** Whether a node at epoch `committed` signs no commit record of an epoch, or has signed one that cannot be completed. */
+/** Reports whether a node at epoch `committed` can no longer commit `one`, even if it has already signed it. */
 export function isRefreshBlockedForNode(one: ShareEpochState, node: string, committed: number): boolean {
   return isRefreshAbandonedOrContradicted(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
 }
 
 /**
- * Destroys this node's shares of epochs that were never committed and never will be, and abandons those that cannot be
- * completed. An epoch that this node has signed stays until the wallet is past it, because the node that abandoned it
- * might have signed it as well. Committed epochs are only destroyed by `retire`.
- * @returns the epoch that it abandoned now; the next call takes the next one.
+ * Destroys this node's shares of epochs that can never be committed, and abandons epochs that cannot be completed. An
+ * epoch that this node has signed is kept until the wallet is past it, because the node that abandoned it might also
+ * have signed it. Only `retireEarlierEpochs` destroys committed epochs.
+ * @returns the epoch that this call abandoned, if any. Each call abandons at most one.
  */
 export async function discardFailedShareRefreshes(
   wallet: Wallet,
@@ -140,7 +141,7 @@ export async function discardFailedShareRefreshes(
   return undefined;
 }
 
-/** Whether the node has staged the share of this run again, under a later number. */
+/** Reports whether the node has staged the share of this run again, under a later epoch. */
 function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
   if (header === undefined || !identifiesMpcProtocolRun(header)) return false;
@@ -155,12 +156,12 @@ function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epo
   });
 }
 
-/** Whether a header tells its run from all others. Without that, the shares of two runs look the same. */
+/** Reports whether a header identifies its MPC protocol run. If not, the shares of two runs are indistinguishable. */
 export function identifiesMpcProtocolRun({ run, from, scheme }: ShareHeader): boolean {
   return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 
-/** The epoch whose commit record this node has signed, if that can still be completed. */
+/** Returns the epoch whose commit record this node has signed, if that epoch can still be committed. */
 export function findApprovedUnfinishedRefresh(
   node: string,
   { committed, decided }: MpcNodeLocalState,

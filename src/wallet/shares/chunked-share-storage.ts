@@ -60,7 +60,7 @@ export class ChunkedShareEnvelopeStore {
     return stored;
   }
 
-  /** The whole envelope; undefined when a part is missing. Its signature covers the parts. */
+  /** Reassembles an envelope, or returns undefined if a part is missing. The signature covers the parts. */
   async read(stored: StoredShareEnvelope): Promise<SignedNodeStatement | undefined> {
     if (stored.parts === undefined) return stored;
     const parts = await mapConcurrent(partNames(stored), CONCURRENT_PARTS, async (name) =>
@@ -74,7 +74,7 @@ export class ChunkedShareEnvelopeStore {
     return { node: stored.node, text, signature: stored.signature };
   }
 
-  /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, those of killed writes included. */
+  /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, including those of interrupted writes. */
   async deleteUnused(epoch: number, kept: readonly StoredShareEnvelope[]): Promise<void> {
     const folder = `${this.#mount}/metadata/${this.#wallet}/parts`;
     const needed = new Set(kept.flatMap(partNames));
@@ -99,7 +99,9 @@ export class ChunkedShareEnvelopeStore {
   }
 }
 
-/** The names differ from envelope to envelope, so a second attempt never overwrites the parts of the first. */
+/**
+ * Returns the parts' names. They are unique to the envelope, so a retry never overwrites an earlier attempt's parts.
+ */
 function partNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
   if (parts === 0) return [];
   const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashEpochStatementText(text).slice(0, 16)}`;

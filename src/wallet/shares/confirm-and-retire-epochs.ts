@@ -35,7 +35,7 @@ import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
-/** Evidence that a person brings: a test signature in hexadecimal, or the decision to go on without any. */
+/** An operator's input: a test signature in hexadecimal, or the decision to confirm without one. */
 export type TestSignatureOrManualConfirmation =
   | { readonly signature: string }
   | Extract<RefreshConfirmationEvidence, { type: 'decision' }>;
@@ -57,7 +57,7 @@ export function confirmEpoch(
       throw shareRefreshConflictError(
         wallet,
         epoch,
-        `cannot confirm this key share epoch, because the committed epoch is ${current.epoch}`,
+        `cannot confirm this key share epoch, because the current one is epoch ${current.epoch}`,
       );
     }
     const evidence = 'type' in offered ? offered : await checkSignature(wallet, node, current, offered.signature);
@@ -67,7 +67,7 @@ export function confirmEpoch(
         'backup-missing',
         `no backup of key share epoch ${current.epoch} has been reported by ${missing.join(', ')} yet`,
         {
-          hint: 'Run quorate shares backup on these nodes, and quorate shares refresh as an operator. Then confirm again.',
+          hint: `Run quorate shares backup on ${missing.join(', ')}, and quorate shares refresh as an operator. Then run quorate shares confirm again.`,
         },
       );
     }
@@ -77,7 +77,10 @@ export function confirmEpoch(
   });
 }
 
-/** Confirms the committed epoch if the node can find evidence by itself. @returns whether it did. */
+/**
+ * Confirms the committed epoch if the node can verify its share without an operator.
+ * @returns whether it confirmed.
+ */
 export async function confirmEpochAutomatically(
   wallet: Wallet,
   node: MpcNode,
@@ -94,8 +97,8 @@ export async function confirmEpochAutomatically(
 }
 
 /**
- * Decrypts the node's share, and runs every check on it that the wallet has.
- * @returns the check that looked at the share itself, if any did.
+ * Decrypts the node's share, and runs the wallet's checks on it.
+ * @returns the check that verified the share itself, if any.
  * @throws QuorateError `commitment-mismatch`, and as `withDecryptedShare`.
  */
 export function verifyStoredShare(
@@ -127,9 +130,9 @@ async function checkSignature(
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
-      `the test signature is not valid for epoch ${current.epoch}'s challenge and the wallet's public key`,
+      `the test signature is not valid for the wallet's public key and the message to sign (the "challenge" of key share epoch ${current.epoch})`,
       {
-        hint: `Nothing was confirmed. If the new shares cannot sign, revert on all nodes: quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
+        hint: `The new key shares remain unconfirmed. If they cannot sign, revert on all nodes to an earlier epoch (version of the key shares): quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
       },
     );
   }
@@ -138,7 +141,10 @@ async function checkSignature(
   return { type: 'signature', algorithm, signature };
 }
 
-/** The earlier shares can sign the challenge too. A signature that was seen before the boot stays refused after it. */
+/**
+ * Rejects a signature submitted before the node booted with `epoch`, because the earlier shares can sign the challenge
+ * too. Such a signature remains rejected after the boot.
+ */
 async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: string): Promise<void> {
   const state = await requireNodeState(node);
   const { booted, early = [] } = state;
@@ -147,12 +153,12 @@ async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: stri
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
     'signature-invalid',
-    `this test signature was created before ${node.name} booted with epoch ${epoch}, so it does not test the stored share`,
+    `this test signature may come from the old key shares: it was created before ${node.name} booted with key share epoch ${epoch}`,
     { hint: "Restart every node's program with quorate node boot, and create a new test signature." },
   );
 }
 
-/** The key that an epoch names counts only if the shares that would be destroyed name it too, or if it is pinned. */
+/** Returns the pinned public key, or else the epoch's key, provided that all older stored shares have the same one. */
 async function findWalletKey(
   wallet: Wallet,
   node: MpcNode,
@@ -164,8 +170,8 @@ async function findWalletKey(
   if (key !== undefined && other === undefined) return key;
   throw new QuorateError(
     'commitment-mismatch',
-    `the public key of ${wallet.name} is unknown: key share epoch ${other?.epoch ?? epoch} was stored without it, or with a different key`,
-    { hint: "Add the public key that owns the funds to the wallet in quorate.yaml, as public-key: 'HEX'." },
+    `the public key of ${wallet.name} is unknown: the stored shares of key share epoch ${other?.epoch ?? epoch} name no public key, or a different one`,
+    { hint: "In quorate.yaml, set the wallet's public-key: 'HEX' to the public key that owns the funds." },
   );
 }
 
@@ -178,8 +184,8 @@ export async function publishBackupReport(node: MpcNode, report: BackupReport): 
 }
 
 /**
- * Destroys the node's shares of all epochs before the committed one, once every node has confirmed that.
- * @returns whether it did.
+ * Destroys the node's shares of all epochs before the committed one, once every node has confirmed that epoch.
+ * @returns whether it retired them.
  */
 export async function retireEarlierEpochs(
   wallet: Wallet,
@@ -194,7 +200,7 @@ export async function retireEarlierEpochs(
   // A restored disk or store can have brought back an epoch that was retired.
   const older = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
   if (older.length === 0 && !listNodesKeepingPreviousShare(wallet, view, current).includes(node.name)) return false;
-  // The statements may be old. The backup and the share are read once more, the share last.
+  // The statements may be stale, so verify the backup and then the share once more.
   if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
   for (const epoch of older) await destroyShareVersion(node, epoch);

@@ -7,24 +7,24 @@ import {
 import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
 
-/** One node's store, as an operator reaches it; the fault where it cannot be reached. */
+/** An operator's connection to one node's KV store, or the error if connecting failed. */
 export interface MpcNodeKvStoreConnection {
   readonly node: string;
   readonly store?: Pick<NodeShareStore, 'statements' | 'publish' | 'envelopes'>;
   readonly fault?: Error;
 }
 
-/** What the stores that were reached know together. */
+/** The merged statements of all KV stores that could be read. */
 export interface CollectedEpochStatements {
   readonly statements: readonly PublishedEpochStatement[];
-  /** What each store holds, by its node: those that were read. */
+  /** The statements in each store that was read, by node. */
   readonly lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
-  /** How many of them each store lacks; undefined for one that was not reached. */
+  /** The number of statements that each store lacks; undefined for a store that was not read. */
   readonly lacks: ReadonlyMap<string, number | undefined>;
   readonly faults: ReadonlyMap<string, Error>;
 }
 
-/** Reads all stores. Nothing secret is in them. */
+/** Reads and merges the statements of all KV stores. They contain no secrets. */
 export async function collectEpochStatements(
   wallet: Wallet,
   reached: readonly MpcNodeKvStoreConnection[],
@@ -34,13 +34,13 @@ export async function collectEpochStatements(
   await Promise.all(
     reached.map(async ({ node, store, fault }) => {
       if (store === undefined) {
-        faults.set(node, fault ?? new Error("the node's KV store is unreachable"));
+        faults.set(node, fault ?? new Error(`${node}'s KV store is unreachable`));
         return;
       }
       try {
         lists.set(node, await store.statements());
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error("cannot read the node's KV store"));
+        faults.set(node, error instanceof Error ? error : new Error(`cannot read ${node}'s KV store`));
       }
     }),
   );
@@ -60,8 +60,8 @@ export async function collectEpochStatements(
 }
 
 /**
- * The statements that an operator copies into a node's store. The node's own acknowledgements are not among them: it
- * repeats them when it has read its share, and until then their absence shows that the store was rolled back.
+ * Returns the statements to copy into a node's KV store. Excludes the node's own acknowledgements: the node republishes
+ * them after reading its share, and until then their absence reveals a rolled-back store.
  */
 export function selectEpochStatementsToCopy(
   node: string,
@@ -70,11 +70,11 @@ export function selectEpochStatementsToCopy(
   return statements.filter((one) => one.node !== node || one.kind !== 'acknowledged');
 }
 
-/** The signs of trouble that only the single stores show, and not their union. */
+/** Problems that are visible in individual KV stores, but not in their merged statements. */
 export interface NodeKvStoreAnomalies {
   /** The nodes whose own store lacks their acknowledgement of the committed epoch, which another store has. */
   readonly rolledBack: readonly string[];
-  /** The nodes in whose name a store has statements that no pinned key has signed. */
+  /** The nodes named in stored statements that no pinned key has signed. */
   readonly unknownSigners: readonly string[];
 }
 
@@ -99,8 +99,8 @@ export function findKvStoreAnomalies(
 }
 
 /**
- * Copies to each store the statements that it lacks.
- * @param check may throw to keep the statements from being copied.
+ * Copies to each KV store the statements that it lacks.
+ * @param check may throw to prevent the copy.
  */
 export async function copyEpochStatementsBetweenStores(
   wallet: Wallet,
@@ -119,7 +119,7 @@ export async function copyEpochStatementsBetweenStores(
         await store.publish(selectEpochStatementsToCopy(node, gathered.statements));
         carried += lacks;
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error("cannot write to the node's KV store"));
+        faults.set(node, error instanceof Error ? error : new Error(`cannot write to ${node}'s KV store`));
       }
     }),
   );

@@ -12,13 +12,13 @@ import {
   serialiseNodeStatement,
 } from './signed-node-statement.ts';
 
-/** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
+/** A secret sharing scheme's name. Schemes that quorate cannot verify are left to a verifier program. */
 export const sharingSchemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
 export const protocolRunIdSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
 export const curvePointSchema = v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/));
 export const MAX_COMMITMENT_POINTS = 255;
 
-/** Larger indexes are decimal strings, because JSON numbers lose digits. Each index has one spelling. */
+/** Larger indexes are decimal strings, because JSON numbers lose precision. Each index has one canonical form. */
 export const MAX_NUMERIC_SHARE_INDEX = 65_535;
 export const MAX_SHARE_INDEX = 2n ** 256n - 1n;
 const indexSchema = v.union([
@@ -33,14 +33,14 @@ const indexSchema = v.union([
 ]);
 
 /**
- * What is public about one node's share of one epoch, and bound to its ciphertext as associated data.
- * `hash` is the SHA-256 of the salted share, so that a share with little entropy cannot be guessed from it.
+ * The public metadata of one node's share of one epoch, bound to its ciphertext as associated data. `hash` is the
+ * SHA-256 of the salted share, so that a low-entropy share cannot be guessed from it.
  */
 export const shareHeaderSchema = v.strictObject({
   wallet: walletOrNodeNameSchema,
   node: walletOrNodeNameSchema,
   epoch: epochSchema,
-  /** The committed epoch that this one is to follow; 0 for a wallet's first. */
+  /** The committed epoch that precedes this one; 0 for a wallet's first. */
   previous: v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(2 ** 32 - 1)),
   scheme: sharingSchemeSchema,
   threshold: v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
@@ -50,14 +50,14 @@ export const shareHeaderSchema = v.strictObject({
   commitment: v.pipe(v.array(curvePointSchema), v.maxLength(MAX_COMMITMENT_POINTS)),
   /** The run of the MPC protocol that produced the share, the same on all nodes. */
   run: v.exactOptional(protocolRunIdSchema),
-  /** The earlier epoch whose share this is, when the nodes go back to it. */
+  /** In a revert, the earlier epoch from which this share was taken. */
   from: v.exactOptional(epochSchema),
   hash: statementHashSchema,
 });
 
 export type ShareHeader = v.InferOutput<typeof shareHeaderSchema>;
 
-/** A sealed key share, as the store holds it; format and test vectors are in docs/format-wallet.md. */
+/** An encrypted key share in the KV store. The format and test vectors are in docs/format-wallet.md. */
 export const SHARE_ENVELOPE_FORMAT = {
   format: 'quorate-share/1',
   schema: v.strictObject({
@@ -105,7 +105,10 @@ export async function encryptShareEnvelope(
   }
 }
 
-/** Encrypts a share that has its salt already, as a backup holds it. @throws QuorateError as `assertShareMatchesHeaderHash`. */
+/**
+ * Encrypts a share that is already salted, such as one from a backup.
+ * @throws QuorateError as `assertShareMatchesHeaderHash`.
+ */
 export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader, key: string): Promise<string> {
   assertShareMatchesHeaderHash(salted, header);
   const { enc, ciphertext } = await hpkeEncrypt(key, salted, INFO, headerBytes(header));
@@ -118,9 +121,9 @@ export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader
 }
 
 /**
- * Decrypts an envelope. The caller has checked that its node signed it.
+ * Decrypts an envelope. The caller must have verified its node's signature.
  * @returns the salt and the share, which the caller wipes.
- * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (its hash does not fit).
+ * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (hash mismatch).
  */
 export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: HpkeDecryptor): Promise<Uint8Array> {
   const { header, key, enc, ciphertext } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
@@ -140,12 +143,12 @@ export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: 
   }
 }
 
-/** The share within its salted form. A view: wiping the salted form wipes it too. */
+/** Returns the share without its salt, as a view: wiping `salted` wipes it too. */
 export function stripShareSalt(salted: Uint8Array): Uint8Array {
   return salted.subarray(SALT_BYTES);
 }
 
-/** @throws QuorateError `share-invalid` unless these are the salt and the share that the header names. */
+/** @throws QuorateError `share-invalid` unless the salted share matches the header's hash. */
 export function assertShareMatchesHeaderHash(salted: Uint8Array, header: ShareHeader): void {
   if (salted.length > SALT_BYTES && sha256(salted) === header.hash) return;
   throw new QuorateError('share-invalid', 'the decrypted key share does not match the hash in its header', {
@@ -153,7 +156,7 @@ export function assertShareMatchesHeaderHash(salted: Uint8Array, header: ShareHe
   });
 }
 
-/** SHA-256 of a statement's text, in hexadecimal: how other statements name it. */
+/** Returns the hexadecimal SHA-256 of a statement's text, by which other statements refer to it. */
 export function hashEpochStatementText(text: string): string {
   return createHash('sha256').update(text, 'utf8').digest('hex');
 }

@@ -11,9 +11,9 @@ import type { DecryptedBootShare } from './load-shares-at-boot.ts';
 const SHARES_DESCRIPTOR = 3;
 
 /**
- * The shares as the node's program reads them: `{"wallet", "node", "shares": [{"epoch", …, "share"}]}`, the share in
- * base64, the committed epoch first. The caller wipes it.
- * @param tls JSON: the node's certificate and whom it trusts, as `tls`.
+ * Serialises the shares for the node's program: `{"wallet", "node", "shares": [{"epoch", …, "share"}]}`, with each
+ * share in base64 and the committed epoch first. The caller wipes the result.
+ * @param tls JSON with the node's certificate and trusted roots, added as `tls`.
  */
 export function serialiseSharesForNodeProgram(
   wallet: string,
@@ -45,8 +45,8 @@ export function serialiseSharesForNodeProgram(
 }
 
 /**
- * The file of the program that `name` means, by PATH where it has no slash.
- * @throws QuorateError `program-missing`, with the exit status that env(1) gives: 127, or 126 when it cannot be run.
+ * Resolves a program's name to its file, searching PATH if the name has no slash.
+ * @throws QuorateError `program-missing`, with the exit status of env(1): 127, or 126 if it is not executable.
  */
 export function findNodeProgram(name: string, path: string): string {
   const candidates = name.includes('/') ? [name] : path.split(delimiter).map((folder) => join(folder, name));
@@ -56,7 +56,7 @@ export function findNodeProgram(name: string, path: string): string {
       accessSync(file, constants.X_OK);
       return file;
     } catch {
-      // the next one
+      // Try the next candidate.
     }
   }
   throw new QuorateError('program-missing', `${name} ${there.length === 0 ? 'does not exist' : 'is not executable'}`, {
@@ -86,8 +86,8 @@ export function findWritableTmpfs(env: Readonly<Record<string, string | undefine
 }
 
 /**
- * Becomes the node's program: no process of quorate stays behind. The program finds `bytes` on descriptor 3, in a file
- * of memory that has no name any more. Wipes `bytes`.
+ * Replaces this process with the node's program, which reads `bytes` from an unlinked in-memory file on descriptor 3.
+ * Wipes `bytes`.
  * @param folder a result of `findWritableTmpfs`.
  */
 export function execWithShares(
@@ -105,7 +105,7 @@ export function execWithShares(
       0o600,
     );
     try {
-      // Node keeps only descriptors 0 to 2 open over execve: the lowest free one, 0, carries the file to the shell.
+      // Node keeps only descriptors 0 to 2 open across execve, so pass the file to the shell as descriptor 0.
       closeSync(0);
       if (openSync(path, constants.O_RDONLY) !== 0)
         throw new QuorateError('bug', 'cannot reuse the standard input descriptor to pass the shares');
@@ -130,7 +130,10 @@ export function execWithShares(
   throw new QuorateError('program-failed', `${file} could not be started`);
 }
 
-/** Whether the folder is in memory. @throws QuorateError `file-missing`. */
+/**
+ * Reports whether the folder is in memory.
+ * @throws QuorateError `file-missing`.
+ */
 export function isFolderOnTmpfs(folder: string): boolean {
   const result = isTmpfs(folder);
   if (result === undefined) throw new QuorateError('file-missing', `${folder} does not exist`);
@@ -153,7 +156,7 @@ function writeWhole(descriptor: number, bytes: Uint8Array): void {
 
 const ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 
-/** Base64 without a string in between, which could not be wiped. */
+/** Encodes base64 without an intermediate string, which could not be wiped. */
 export function encodeBase64Bytes(data: Uint8Array): Uint8Array {
   const out = new Uint8Array(4 * Math.ceil(data.length / 3)).fill('='.charCodeAt(0));
   for (let at = 0, to = 0; at < data.length; at += 3, to += 4) {

@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import type { ShareHeader } from './envelope.ts';
 
-/** Whether a share was found to fit the public commitment of its set. */
+/** Whether a share was verified against its public commitment. */
 export type CommitmentCheckResult = 'checked' | 'unchecked';
 
 const VERIFIABLE_SCHEMES = ['feldman-secp256k1', 'feldman-ed25519'] as const;
@@ -10,10 +10,10 @@ const VERIFIABLE_SCHEMES = ['feldman-secp256k1', 'feldman-ed25519'] as const;
 type PublicShareData = Pick<ShareHeader, 'scheme' | 'threshold' | 'index' | 'commitment'>;
 
 /**
- * Checks a share against its set's Feldman commitment (Feldman 1987): share · G = Σ Cₖ · indexᵏ. The share is a scalar of
- * 32 bytes, big-endian for secp256k1 (SEC 1), little-endian for Ed25519 (RFC 8032, RFC 9591). Shares of other schemes are
- * not looked into: `unchecked`.
- * @throws QuorateError `commitment-mismatch`, `share-invalid` (no scalar of that curve).
+ * Verifies a share against its Feldman commitment (Feldman 1987): share · G = Σ Cₖ · indexᵏ. The share is a 32-byte
+ * scalar, big-endian for secp256k1 (SEC 1) and little-endian for Ed25519 (RFC 8032, RFC 9591). Returns `unchecked` for
+ * other schemes.
+ * @throws QuorateError `commitment-mismatch`, `share-invalid` (not a scalar of that curve).
  */
 export async function verifyShareCommitment(
   header: PublicShareData,
@@ -29,9 +29,9 @@ export async function verifyShareCommitment(
 }
 
 /**
- * Checks what can be checked without a share: that the commitment has a point of the curve's group for each coefficient,
- * that the wallet's public key (the first) is one, and that the node's own public share is one.
- * @returns the wallet's public key, in hexadecimal, however its point was spelt; undefined for schemes that are not known here.
+ * Verifies a commitment without a share: it must have one point of the curve's group per coefficient, and neither the
+ * wallet's public key (the first point) nor the node's public share may be the identity.
+ * @returns the wallet's public key in canonical hexadecimal form; undefined for unsupported schemes.
  * @throws QuorateError `commitment-mismatch`.
  */
 export async function verifyPublicCommitment(header: PublicShareData): Promise<string | undefined> {
@@ -41,7 +41,7 @@ export async function verifyPublicCommitment(header: PublicShareData): Promise<s
     : verifyCommitmentOnCurve((await import('@noble/curves/ed25519.js')).ed25519.Point, header);
 }
 
-/** Whether quorate checks the shares of a scheme itself. */
+/** Reports whether quorate can verify a scheme's shares without a verifier program. */
 export function isVerifiableScheme(scheme: string): boolean {
   return VERIFIABLE_SCHEMES.some((one) => one === scheme);
 }
@@ -82,7 +82,9 @@ function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: Pu
   const points = pointsOf(curve, header);
   const [key] = points;
   if (key === undefined || key.equals(curve.ZERO) || publicShare(curve, points, header.index).equals(curve.ZERO)) {
-    throw mismatch("the key share's public commitment corresponds to a key or share of zero");
+    throw mismatch(
+      "the key share's public commitment (its verification data) is invalid: it implies that the key or the share is zero",
+    );
   }
   return key.toHex();
 }
@@ -101,11 +103,13 @@ function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }
       return point;
     });
   } catch {
-    throw mismatch("the key share's public commitment contains an invalid point");
+    throw mismatch(
+      "the key share's public commitment (its verification data) contains a value that is not a valid curve point",
+    );
   }
 }
 
-/** Horner's rule from the highest coefficient down. */
+/** Evaluates the commitment at `index` by Horner's rule. */
 function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: ShareHeader['index']): P {
   if (BigInt(index) === 0n || BigInt(index) >= curve.Fn.ORDER) {
     throw new QuorateError(

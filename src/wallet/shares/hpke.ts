@@ -11,24 +11,27 @@ import { QuorateError } from '../../core/errors.ts';
 import { parseRawPublicKey, formatRawPublicKey } from './public-key.ts';
 
 /**
- * How a share is encrypted to its node: HPKE (RFC 9180) in base mode with HKDF-SHA256 and AES-256-GCM, and X25519, or
- * P-256 where the private key lives in the node's PKCS#11 token, which then only computes the ECDH.
+ * Shares are encrypted with HPKE (RFC 9180) in base mode, with HKDF-SHA256 and AES-256-GCM. The KEM uses X25519, or
+ * P-256 if the private key is in the node's PKCS#11 token, which then computes only the ECDH.
  */
 type EncryptionScheme = 'x25519' | 'p256';
 
 /** A node's public key of one epoch: `x25519:` or `p256:` and the raw key (32 or 65 bytes) in base64. */
 type EncryptionKey = string;
 
-/** What was encrypted: the encapsulated key, and the ciphertext with its tag (16 bytes longer than the plaintext). */
+/** The encapsulated key, and the ciphertext with its tag (16 bytes longer than the plaintext). */
 interface HpkeCiphertext {
   readonly enc: Uint8Array;
   readonly ciphertext: Uint8Array;
 }
 
-/** Opens what was sealed to one key. The private half stays where it is. */
+/** Decrypts messages for one key, without exposing the private key. */
 export interface HpkeDecryptor {
   readonly key: EncryptionKey;
-  /** The plaintext, which the caller wipes. @throws QuorateError `share-undecryptable`. */
+  /**
+   * Returns the plaintext, which the caller wipes.
+   * @throws QuorateError `share-undecryptable`.
+   */
   open(sealed: HpkeCiphertext, info: Uint8Array, aad: Uint8Array): Promise<Uint8Array>;
 }
 
@@ -40,7 +43,7 @@ const KEM: Readonly<Record<EncryptionScheme, hpke.KEMFactory<hpke.CryptoKey>>> =
 const TAG_BYTES = 16;
 
 /**
- * Encrypts `plaintext` to `key`; `info` and `aad` must be the same when it is opened.
+ * Encrypts `plaintext` to `key`. Decryption needs the same `info` and `aad`.
  * @throws QuorateError `key-unusable`.
  */
 export async function hpkeEncrypt(
@@ -60,7 +63,7 @@ export async function hpkeEncrypt(
 }
 
 /**
- * An opener over a private key in memory, as PKCS#8 PEM.
+ * Creates a decryptor from a PKCS#8 PEM private key.
  * @throws QuorateError `key-unusable`.
  */
 export function createDecryptorFromPem(pem: string): HpkeDecryptor {
@@ -74,16 +77,16 @@ export function createDecryptorFromPem(pem: string): HpkeDecryptor {
   const spki = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
   const head = spki.subarray(0, -RAW_KEY_BYTES[scheme]);
   return createDecryptor(scheme, spki.subarray(head.length), (enc) => {
-    // No point of the curve is refused here, and one whose secret would be zero (RFC 9180, 7.1.4) by the next line.
+    // This line rejects points that are not on the curve, and the next an all-zero secret (RFC 9180, 7.1.4).
     const publicKey = createPublicKey({ key: Buffer.concat([head, enc]), format: 'der', type: 'spki' });
     return Promise.resolve(diffieHellman({ privateKey, publicKey }));
   });
 }
 
 /**
- * An opener whose private key (P-256) lives elsewhere.
+ * Creates a decryptor whose P-256 private key is in an HSM.
  * @param publicKey the raw point, 65 bytes.
- * @param secretWith the x-coordinate (32 bytes) of the private key times the given point (65 bytes, uncompressed).
+ * @param secretWith returns the x-coordinate (32 bytes) of the private key times a point (65 bytes, uncompressed).
  */
 export function createHsmDecryptor(
   publicKey: Uint8Array,
@@ -106,9 +109,9 @@ function createDecryptor(
         const elsewhere = { algorithm: { name: scheme }, extractable: false, type: 'private' };
         return await suite.Open(elsewhere, enc, ciphertext, { info, aad });
       } catch (error) {
-        if (error instanceof Error && error.cause instanceof QuorateError) throw error.cause; // the token's own
+        if (error instanceof Error && error.cause instanceof QuorateError) throw error.cause; // an HSM error
         throw new QuorateError('share-undecryptable', 'the key share cannot be decrypted with this key', {
-          hint: "Check the node's keys: the share was encrypted to another key or epoch, or was modified later.",
+          hint: "Check the MPC node's keys: the share was encrypted with another key, belongs to another key share epoch, or was modified.",
         });
       } finally {
         for (const secret of secrets) secret.fill(0);
@@ -118,9 +121,9 @@ function createDecryptor(
 }
 
 /**
- * The library's suite with the ECDH wherever the private key is, and over Node's own HMAC and AES: to start WebCrypto,
- * which it uses else, takes a node longer than all that it checks at boot. All that it computes with is put into
- * `secrets`, to be wiped.
+ * Builds a cipher suite that delegates the ECDH to `secretWith`, and uses Node's HMAC and AES. The library's default,
+ * WebCrypto, takes longer to start than all of a node's boot checks. Intermediate values are added to `secrets`, for
+ * the caller to wipe.
  */
 function openingSuite(
   scheme: EncryptionScheme,
@@ -139,7 +142,7 @@ function openingSuite(
   const kdf: hpke.KDF = {
     ...hpke.KDF_HKDF_SHA256(),
     Extract: hmac,
-    // The first block of HKDF-Expand: nothing here is longer.
+    // Only the first block of HKDF-Expand: no output here is longer.
     Expand: async (prk, info, length) =>
       kept((await hmac(prk, hpke.concat(info, new Uint8Array([1])))).slice(0, length)),
   };

@@ -7,7 +7,7 @@ import type { MpcNodeKeys } from './mpc-node-types.ts';
 import { formatRawPublicKey } from './public-key.ts';
 import { createUnavailableSigner, type NodeSigner } from './signing.ts';
 
-/** A session with the node's token, logged in; to make and destroy keys it must be one that may write. */
+/** A logged-in session with the node's HSM token. Creating and destroying keys needs a read-write session. */
 type TokenSession = Pick<
   OutOfProcessPkcs11Session,
   'findKeys' | 'generateP256' | 'pointP256' | 'signP256' | 'deriveP256' | 'destroyKey'
@@ -18,7 +18,7 @@ const labelOf = (wallet: string, epoch: number): string => `quorate-${wallet}-ep
 const idOf = (label: string): Uint8Array => createHash('sha256').update(label).digest().subarray(0, 20);
 
 /**
- * Makes the signing key on the token, unless there is one.
+ * Generates the signing key on the token, unless it exists.
  * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
 export async function ensureHsmSigningKey(
@@ -37,7 +37,7 @@ export async function hasHsmShareEncryptionKeys(session: TokenSession, wallet: s
 }
 
 /**
- * The node's keys for one wallet, in its token: a P-256 key that signs, and one for each epoch that computes an ECDH.
+ * Opens the node's HSM keys for one wallet: a P-256 signing key, and an ECDH key for each epoch.
  * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
 export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<MpcNodeKeys> {
@@ -66,7 +66,7 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
       return numbers.filter((number) => /^[1-9]\d*$/.test(number)).map(Number);
     },
     destroy: async (epoch) => {
-      // The private half first: killed in between, what is left opens nothing.
+      // Destroy the private key first, so that an interruption leaves nothing that can decrypt.
       for (const wanted of ['private', 'public'] as const) {
         for (const key of await session.findKeys({ label: labelOf(wallet, epoch), class: wanted })) {
           await session.destroyKey(key);
@@ -82,8 +82,8 @@ async function signerOf(session: TokenSession): Promise<NodeSigner> {
     return createUnavailableSigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
-          'On a new node, run quorate shares enroll --token. If the key is lost, run that too, and then have an ' +
-          'operator run quorate shares replace-key.',
+          'On a new MPC node, run quorate shares enroll --token. If the signing key is lost, create a new one with that command. ' +
+          'Then have an operator run quorate shares replace-key.',
       }),
     );
   }
@@ -93,7 +93,7 @@ async function signerOf(session: TokenSession): Promise<NodeSigner> {
   };
 }
 
-/** A pair by its label. Its private half must have been made on the token, and never have left it. */
+/** Finds a key pair by label. The private key must have been generated on the token and never been extractable. */
 async function find(
   session: TokenSession,
   label: string,
@@ -110,7 +110,7 @@ async function find(
   const { flags } = key;
   const [half] = halves;
   const point = half === undefined ? undefined : await session.pointP256(half);
-  // Some tokens do not tell whether a key was ever extractable; what they tell must be right.
+  // Some tokens do not report whether a key was ever extractable, so check only the reported flags.
   const stayed = flags.extractable !== true && flags.neverExtractable !== false && flags.local !== false;
   if (point === undefined || !stayed || flags[use] === false) {
     throw new QuorateError('hsm-key-unfit', `the key ${label} was not created by quorate on this HSM token`, {

@@ -19,35 +19,37 @@ import {
 import type { NodeShareStore } from './mpc-node-types.ts';
 import { parseSignedNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 
-/** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */
+/** Size limit of the list for inline envelopes. It leaves room for the items of envelopes that are stored in parts. */
 const MAX_INLINE_CHARACTERS = 768 << 10;
-/** A share of 256 KiB. Every boot reads the whole list, so larger ones always go into parts. */
+/** Fits a share of 256 KiB. Every boot reads the whole list, so larger shares are always stored in parts. */
 const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
 
 /**
- * Versions up to 47e7b612 refuse a list with a kind that they do not know, and ignore a statement that they cannot verify.
- * So that a node which is not upgraded yet still boots, the later kinds are stored as `retired`, with a prefix to the text.
+ * Versions up to 47e7b612 reject a list with an unknown kind, but ignore a statement that they cannot verify. So that
+ * nodes that are not yet upgraded still boot, newer kinds are stored as `retired`, with the kind prefixed to the text.
  */
 const PREFIXED_KINDS: readonly EpochStatementType[] = ['confirmed', 'backed-up', 'readable'];
 
 const envelopesSchema = v.strictObject({ envelopes: v.array(storedShareEnvelopeSchema) });
 const listSchema = v.array(v.pipe(publishedEpochStatementSchema, v.transform(fromStored)));
-/** One text, because servers count those of a request (OpenBao 2.7.2 takes 1000); a list as such is read as well. */
+/**
+ * Stored as one JSON string, as servers limit the strings per request (1000 in OpenBao 2.7.2). An array is also read.
+ */
 const statementsSchema = v.strictObject({
   statements: v.union([v.pipe(v.string(), v.parseJson(), listSchema), listSchema]),
 });
 
-/** Where a node's envelopes of one wallet are: only the node writes there. */
+/** Returns the location of a node's envelopes for one wallet. Only the node writes there. */
 export function getEncryptedSharesKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/envelopes` };
 }
 
-/** Where what all nodes of a wallet have stated is: the node and the operator write there. */
+/** Returns the location of the signed statements of all of a wallet's nodes. The node and the operator write there. */
 export function getEpochStatementsKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/statements` };
 }
 
-/** A node's place in the KV store, version 2, of its own cluster or namespace. */
+/** Creates a node's share store in the KV version 2 mount of its cluster or namespace. */
 export function createKvShareStore(
   session: PeerSession,
   mount: string,
@@ -57,7 +59,7 @@ export function createKvShareStore(
   const envelopes = getEncryptedSharesKvPath(mount, wallet.name);
   const statements = getEpochStatementsKvPath(mount, wallet.name);
   const before = getStatementCache(wallet);
-  /** Most readings find what the one before found. */
+  /** The last result, cached because most reads return unchanged data. */
   let last: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
   const parts = new ChunkedShareEnvelopeStore(session, mount, wallet.name, signal);
   const list = async (): Promise<readonly StoredShareEnvelope[]> =>
@@ -98,7 +100,7 @@ export function createKvShareStore(
     dropEnvelope: (epoch) =>
       amend(async (there) => {
         const left = there.filter((one) => epochOf(one) !== epoch);
-        // The parts go first: while the item is in the list, the next attempt comes back to them.
+        // Delete the parts first: while the item is still in the list, a retry finds them again.
         if (there.some((one) => epochOf(one) === epoch && one.parts !== undefined))
           await parts.deleteUnused(epoch, left);
         return left;
@@ -144,8 +146,8 @@ function fitsInline(others: readonly StoredShareEnvelope[], { text }: SignedNode
 }
 
 /**
- * A store's envelopes with one more; `there` itself where it is one of them.
- * @throws QuorateError `epoch-conflict` when another one of that epoch is stored.
+ * Returns the list with `envelope` added, or `there` itself if it already contains the envelope.
+ * @throws QuorateError `epoch-conflict` if a different envelope of that epoch is stored.
  */
 export function addEncryptedShareToList(
   wallet: string,
@@ -174,8 +176,8 @@ function parseStatements(data: unknown, before: StatementCache): readonly Publis
 }
 
 /**
- * The statements of a wallet as they were first read. Every node's store holds the same ones, and is read many times: what
- * was found out about one, such as whose signature it has, is remembered with the object (`isStatementSignedWithKey`, `parseSignedNodeStatement`).
+ * Interns a wallet's statements. All KV stores hold the same statements and are read repeatedly, and
+ * `isStatementSignedWithKey` and `parseSignedNodeStatement` cache their results by object identity.
  */
 class StatementCache {
   readonly #bySignature = new Map<string, PublishedEpochStatement>();
@@ -194,7 +196,7 @@ class StatementCache {
   }
 }
 
-/** In characters; a store holds a million. */
+/** One KV store holds up to a million characters. */
 const MAX_CACHED_CHARACTERS = 1 << 25;
 const statementCaches = new WeakMap<Wallet, StatementCache>();
 

@@ -26,7 +26,7 @@ import {
 import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 
-/** One share as it is handed over. The receiver wipes it. */
+/** A decrypted share for the node's program. The receiver wipes it. */
 export interface DecryptedBootShare {
   readonly epoch: number;
   readonly header: ShareHeader;
@@ -39,27 +39,27 @@ export interface DecryptedBootShare {
 }
 
 export interface NodeBootResult {
-  /** The committed epoch first; the one before it too while not every node has acknowledged the move. */
+  /** The committed epoch's share, followed by the previous epoch's until every node has acknowledged the new one. */
   readonly shares: readonly [DecryptedBootShare, ...DecryptedBootShare[]];
   /** Why the acknowledgement could not be published; the next boot or `shares refresh` tries again. */
   readonly unacknowledged?: QuorateError;
 }
 
-/** What stands in for a node's state where that is missing. */
+/** Substitutes for a node's missing local state. */
 export interface BootWithoutLocalStateOptions {
-  /** Believe the store: there was no epoch before that this node could be rolled back to. */
+  /** Trust the KV store: there is no earlier epoch to which this node could be rolled back. */
   readonly firstBoot?: boolean;
   /**
-   * What each node's store holds. Only the others' count, and all of them have to be there: a thief may have rolled this
-   * node's back as a whole, and in it is what the others had acknowledged then.
+   * The statements in each node's KV store. Only the other nodes' stores count, and all of them are required: an
+   * attacker may have rolled back this node's whole store, including the other nodes' acknowledgements in it.
    */
   readonly elsewhere?: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
 }
 
 /**
- * What a node starts with: checks signatures, commit record, epoch and commitment, decrypts, and acknowledges.
+ * Loads a node's shares: verifies signatures, commit record, epoch and commitment, decrypts, and acknowledges.
  * @throws QuorateError `state-missing`, `epoch-stale`, `epoch-uncommitted`, `epoch-conflict`, `statement-invalid`,
- * `share-undecryptable`, `share-invalid`, `commitment-mismatch`, `node-busy`; as the store does while it is read.
+ * `share-undecryptable`, `share-invalid`, `commitment-mismatch`, `node-busy`; as reading the store does.
  */
 export async function loadSharesAtNodeBoot(
   wallet: Wallet,
@@ -77,7 +77,7 @@ export async function loadSharesAtNodeBoot(
     const before = epochBefore(view, current);
     const behind = before !== undefined && state.committed <= before.epoch && !current.acknowledged.has(node.name);
     if (!behind || !isQuorateError(error, 'share-undecryptable')) throw error;
-    // It cannot follow the others, but they hold the epoch before as long as it does not.
+    // This node cannot use the new epoch, but the others keep the previous one until it acknowledges.
     return { ...(await start(wallet, node, view, before)), unacknowledged: error };
   }
 }
@@ -117,7 +117,7 @@ async function start(
   }
 }
 
-/** The state is on disk before a share is handed over: from then on an older epoch is refused. */
+/** Saves the local state before a share is passed on, so that older epochs are rejected from then on. */
 async function remember(
   wallet: Wallet,
   node: MpcNode,
@@ -143,7 +143,7 @@ function boot(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<Dec
   }));
 }
 
-/** The acknowledgement may come later: a store that takes no writes, or a lost signing key, is no reason not to start. */
+/** Tries to acknowledge, and returns any error: a read-only store or a lost signing key must not prevent a boot. */
 async function acknowledgeLate(
   wallet: Wallet,
   node: MpcNode,
@@ -174,7 +174,7 @@ function assumedState(
     if (away.length > 0) {
       throw new QuorateError(
         'state-missing',
-        `${node} has no local state, and the exported status file lacks the KV store of ${away.join(', ')}`,
+        `${node} has no local state, and the exported status file has no data from the KV store of ${away.join(', ')}`,
         {
           hint: 'Run quorate shares status --export again when the KV stores of all other nodes are reachable.',
         },

@@ -8,18 +8,15 @@ import {
 } from './share-version-state.ts';
 
 type Lists = readonly (readonly PublishedEpochStatement[])[];
-/** Signed statements by what they state: two signatures of one node under one text are one statement. */
+/** Statements indexed by kind, node and text. Two signatures of one node on the same text count as one statement. */
 type SignedStatements = ReadonlyMap<string, { readonly one: PublishedEpochStatement; readonly epoch: number }>;
 
-/**
- * What the lists say together: every statement once that a pinned node signed, but none about an epoch that all nodes have
- * left behind.
- */
+/** Merges the lists into the distinct statements signed by pinned nodes, omitting epochs that all nodes have left. */
 export function mergeVerifiedEpochStatements(wallet: Wallet, ...lists: Lists): readonly PublishedEpochStatement[] {
   return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
 
-/** How many of the statements that are known a list lacks. */
+/** Returns the number of `known` statements that `list` lacks. */
 export function countMissingEpochStatements(
   wallet: Wallet,
   list: readonly PublishedEpochStatement[],
@@ -30,9 +27,9 @@ export function countMissingEpochStatements(
 }
 
 /**
- * A store's list with more statements in it. What nobody pinned signed takes no statement's place. It stays at the end of
- * the list, because whoever merges may have pinned another key than the nodes.
- * @throws QuorateError `statement-invalid` when one that is to be added is not signed by a pinned node.
+ * Returns a store's list with `more` added. Stored statements that no pinned key signed never displace valid ones. They
+ * stay at the end of the list, because this machine may have pinned different keys from the nodes.
+ * @throws QuorateError `statement-invalid` if a new statement is not signed by a pinned node.
  */
 export function addEpochStatementsToList(
   wallet: Wallet,
@@ -43,7 +40,7 @@ export function addEpochStatementsToList(
   if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
-      `${wallet.name}: the new key share statements are not signed by an MPC node of this wallet`,
+      `${wallet.name}: refusing to store signed statements (progress reports) that were not signed by an MPC node of this wallet`,
       {
         hint: "Check that quorate.yaml has this node's signing key.",
       },
@@ -70,7 +67,7 @@ function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly Pub
   const all = [...signed.values()];
   const statements = all.map(({ one }) => one);
   const first = firstNeeded(wallet, statements);
-  // A node's last retirement stays, however old: it says which earlier epochs the node still keeps.
+  // Keep each node's last retirement, however old: it shows which earlier epochs the node still has.
   const lastRetired = new Map<string, number>();
   for (const { one, epoch } of all) {
     if (one.kind === 'retired') lastRetired.set(one.node, Math.max(epoch, lastRetired.get(one.node) ?? 0));
@@ -81,8 +78,8 @@ function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly Pub
 }
 
 /**
- * The epoch before the last one that every node has acknowledged. No node goes back behind that: before it acknowledged, its
- * own state knew the epoch. What is said of older ones would only fill the stores.
+ * Returns the oldest epoch whose statements are needed: the one before the last epoch that all nodes acknowledged. No
+ * node goes back further, because it saves an epoch in its local state before acknowledging it.
  */
 function firstNeeded(wallet: Wallet, statements: readonly PublishedEpochStatement[]): number {
   try {
@@ -92,7 +89,7 @@ function firstNeeded(wallet: Wallet, statements: readonly PublishedEpochStatemen
     const [last] = acknowledged;
     return last?.previous ?? 0;
   } catch (error) {
-    // Every node signed two records of one epoch: all of it is kept, for people to find out why.
+    // Every node signed two commit records for one epoch. Keep all statements for the investigation.
     if (isQuorateError(error, 'epoch-conflict')) return 0;
     throw error;
   }

@@ -4,83 +4,91 @@ import type { HpkeDecryptor } from './hpke.ts';
 import type { NodeSigner } from './signing.ts';
 import type { SignedNodeStatement } from './signed-node-statement.ts';
 
-/** A node's own place in the store: its envelopes, and what all nodes of the wallet have stated. */
+/** A node's KV store: its envelopes, and the signed statements of all of the wallet's nodes. */
 export interface NodeShareStore {
-  /** The headers of the stored envelopes, oldest epoch first. Their signatures are not checked. */
+  /** Returns the headers of the stored envelopes, oldest epoch first, without verifying their signatures. */
   headers(): Promise<readonly ShareHeader[]>;
-  /** The signed envelopes of these epochs, or of all, oldest first. One that lacks a part is left out. */
+  /** Returns the signed envelopes of these epochs, or of all, oldest first. Omits envelopes that lack a part. */
   envelopes(epochs?: readonly number[]): Promise<readonly SignedNodeStatement[]>;
   /**
-   * Stores an envelope beside those that are there, by check-and-set; a lost reply is settled by reading back.
-   * @throws QuorateError `epoch-conflict` when another envelope of that epoch is stored.
+   * Adds an envelope by check-and-set. If the response is lost, reads back to determine the outcome.
+   * @throws QuorateError `epoch-conflict` if a different envelope of that epoch is stored.
    */
   addEnvelope(epoch: number, envelope: SignedNodeStatement): Promise<void>;
-  /** Stores an envelope in place of the epoch's present one, if there is any. */
+  /** Stores an envelope, replacing the epoch's existing one, if any. */
   replaceEnvelope(epoch: number, envelope: SignedNodeStatement): Promise<void>;
-  /** Takes an epoch's envelope out of the current version. */
+  /** Removes an epoch's envelope from the current KV version. */
   dropEnvelope(epoch: number): Promise<void>;
   statements(): Promise<readonly PublishedEpochStatement[]>;
-  /** Adds statements to the list; those that are there already change nothing. Check-and-set, as above. */
+  /** Adds statements to the list by check-and-set. Duplicates are ignored. */
   publish(statements: readonly PublishedEpochStatement[]): Promise<void>;
 }
 
-/** What a node must not forget, and what no store can tell it: kept on the node, durable before it is published. */
+/** State that a node keeps on its own disk, as it cannot trust a KV store for it. Saved before it is published. */
 export interface MpcNodeLocalState {
   /** The last epoch whose commit record this node has seen; 0 for none. */
   readonly committed: number;
-  /** What this node decided for the epoch under way. */
+  /** This node's decision on the epoch in progress. */
   readonly decided?: {
     readonly epoch: number;
     /** SHA-256 of the commit record that it signs, or `abandoned`. */
     readonly decision: string;
   };
-  /** The last uncommitted epoch that this node signed, once an abandonment has taken its place in `decided`. */
+  /** The last uncommitted epoch that this node signed, if an abandonment has since replaced it in `decided`. */
   readonly signed?: number;
-  /** The unconfirmed epoch that a boot has handed over. Without that, a test signature was made with older shares. */
+  /**
+   * The unconfirmed epoch that a boot has passed to the program. Until then, test signatures come from older shares.
+   */
   readonly booted?: number;
-  /** The hashes of the test signatures that were offered before that boot. */
+  /** The hashes of the test signatures that were submitted before that boot. */
   readonly early?: readonly string[];
 }
 
 export interface MpcNodeStateFile {
-  /** undefined where there is none. @throws QuorateError `file-invalid` for one that cannot be read. */
+  /**
+   * Returns the state, or undefined if there is none.
+   * @throws QuorateError `file-invalid` if it is unreadable.
+   */
   read(): Promise<MpcNodeLocalState | undefined>;
-  /** On disk when it returns: the old state or the new one after a crash, never half of either. */
+  /** Writes the state durably and atomically: a crash leaves either the old or the new state. */
   write(state: MpcNodeLocalState): Promise<void>;
-  /** The node's copy of the committed epoch's record; empty where it has none. */
+  /** Returns the node's copy of the committed epoch's record, or an empty list if it has none. */
   readRecord(): Promise<readonly PublishedEpochStatement[]>;
   writeRecord(record: readonly PublishedEpochStatement[]): Promise<void>;
   /**
-   * Runs `work` while no other process of this node is at such work for the wallet: what it reads is still so when it
-   * writes, and what it decides nobody else decides otherwise. Not to be nested.
-   * @throws QuorateError `node-busy` when another does not come to its end.
+   * Runs `work` while holding this node's lock for the wallet, so that no other process changes the state or makes a
+   * conflicting decision. Not reentrant.
+   * @throws QuorateError `node-busy` if another process does not release the lock in time.
    */
   exclusively<T>(work: () => Promise<T>): Promise<T>;
 }
 
-/** The node's private keys, in files, credentials or a token. */
+/** The node's private keys, in files, systemd credentials or an HSM token. */
 export interface MpcNodeKeys {
   readonly signer: NodeSigner;
-  /** The public key of an epoch, made when there is none yet. */
+  /** Returns an epoch's public encryption key, generating the key pair if necessary. */
   make(epoch: number): Promise<string>;
-  /** undefined when there is none (any more). */
+  /** Returns an epoch's decryptor, or undefined if its key does not exist. */
   opener(epoch: number): Promise<HpkeDecryptor | undefined>;
   epochs(): Promise<readonly number[]>;
-  /** Destroys the private key; done already is done. */
+  /** Destroys an epoch's private key. Idempotent. */
   destroy(epoch: number): Promise<void>;
 }
 
-/** One node, as the steps of a move work on it. */
+/** One node's KV store, local state and keys, on which the refresh steps operate. */
 export interface MpcNode {
   readonly name: string;
   readonly store: NodeShareStore;
   readonly state: MpcNodeStateFile;
   readonly keys: MpcNodeKeys;
-  /** Runs the wallet's verifier, if it has one. @throws QuorateError `commitment-mismatch` when that refuses. */
+  /**
+   * Runs the wallet's verifier, if it has one.
+   * @throws QuorateError `commitment-mismatch` if it rejects the input.
+   */
   readonly verify?: (
     headers: readonly Omit<ShareHeader, 'hash'>[],
     own: { readonly node: string; readonly share: Uint8Array },
   ) => Promise<void>;
-  /** Reads the backup of a committed epoch back from all configured folders, after writing it where it is missing. */
+  /** Writes missing copies of a committed epoch's backup, and reads it back from all configured folders. */
   readonly backUp?: (epoch: ShareEpochState) => Promise<BackupReport>;
 }

@@ -18,17 +18,17 @@ import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './mpc-nod
 import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
- * A node's own folder, 0700, on the node's own disk and in no backup that leaves it: its signing key, and for each
- * wallet the keys of its epochs and its state.
- *   signing.key   WALLET.epoch-3.key   WALLET.state.json   WALLET.commit.json   WALLET.lock.… (while a process is at its state)
+ * A node's home folder holds its signing key, and each wallet's epoch keys and state. It has mode 0700, is on the
+ * node's own disk, and must not be in any backup that leaves the node. Its files:
+ * signing.key, WALLET.epoch-N.key, WALLET.state.json, WALLET.commit.json, WALLET.lock.… (while the state is locked)
  */
 
-/** For another process of this node to be done with a wallet's state, in milliseconds. */
+/** How long to wait for another process to release the lock on a wallet's state. */
 const STATE_LOCK_TIMEOUT_MS = 120_000;
 const MAX_RECORD_BYTES = 2 << 20;
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const SIGNING_KEY_FILE = 'signing.key';
-/** What systemd calls the signing key where it brings that to the node's unit. */
+/** Name of the systemd credential that holds the signing key. */
 const SIGNING_KEY_CREDENTIAL = 'quorate-signing-key';
 
 const stateSchema = v.strictObject({
@@ -42,9 +42,9 @@ const stateSchema = v.strictObject({
 });
 
 /**
- * Makes the signing key, unless there is one.
- * @returns the signer, and whether it was made now.
- * @throws QuorateError `file-mode`, `key-unusable`, and as files do.
+ * Generates the signing key, unless it exists.
+ * @returns the signer, and whether the key is new.
+ * @throws QuorateError `file-mode`, `key-unusable`, and file errors.
  */
 export async function ensureFileSigningKey(
   home: string,
@@ -69,15 +69,15 @@ async function findSigner(home: string, credentials?: string): Promise<NodeSigne
   return (await loadCredentialSigner(credentials)) ?? loadSigner(join(home, SIGNING_KEY_FILE));
 }
 
-/** The error for a node whose signing key is not in its folder. */
+/** Returns the error for a node whose signing key is not in its folder. */
 function missingSigningKey(home: string): QuorateError {
   return new QuorateError(
     'file-missing',
     `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
     {
       hint:
-        'Check --home. On a new MPC node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
-        'operator run quorate shares replace-key.',
+        'Check --home. On a new MPC node, run quorate shares enroll. If the signing key is lost, create a new one with that command. ' +
+        'Then have an operator run quorate shares replace-key.',
     },
   );
 }
@@ -88,7 +88,7 @@ async function loadCredentialSigner(credentials = ''): Promise<NodeSigner | unde
 
 const loadSigner = (file: string): Promise<NodeSigner | undefined> => loadPrivateKey(file, createSignerFromPem);
 
-/** What `read` makes of the private key in a file; undefined where there is none. */
+/** Reads a private key file and parses it with `read`. Returns undefined if the file does not exist. */
 async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promise<T | undefined> {
   const pem = await readSecretFile(file).catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
@@ -102,8 +102,9 @@ async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promis
 }
 
 /**
- * The node's keys for one wallet, in files. @param credentials the folder of systemd's credentials, which may have the
- * signing key in place of `home`. @throws QuorateError `file-mode`, `key-unusable`.
+ * Opens the node's key files for one wallet.
+ * @param credentials systemd's credentials folder, which may hold the signing key instead of `home`.
+ * @throws QuorateError `file-mode`, `key-unusable`.
  */
 export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<MpcNodeKeys> {
   const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
@@ -135,7 +136,7 @@ export async function openFileNodeKeys(home: string, wallet: string, credentials
   };
 }
 
-/** What this node must not forget of one wallet. */
+/** Opens the node's local state for one wallet. */
 export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFile {
   const file = join(home, `${wallet}.state.json`);
   const recordFile = join(home, `${wallet}.commit.json`);
@@ -160,7 +161,7 @@ export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFil
         'file-invalid',
         `${recordFile} is not a valid commit record (the signed result of a share refresh)`,
         {
-          hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
+          hint: `Copy ${wallet}.commit.json from another MPC node, or restore a share backup, which contains the same data.`,
         },
       );
     },
@@ -184,7 +185,7 @@ function readState(file: string, text: string): MpcNodeLocalState {
   });
 }
 
-/** Zeros first: on a file system that writes in place nothing is left. What a journal, SSD or snapshot keeps is not reached. */
+/** Overwrites a file with zeros, then deletes it. Copies in a journal, on an SSD or in a snapshot may remain. */
 async function overwriteAndUnlink(file: string): Promise<void> {
   const handle = await promises.open(file, 'r+').catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;

@@ -12,7 +12,10 @@ import {
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { signNodeStatement } from './signed-node-statement.ts';
 
-/** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
+/**
+ * Returns the node's local state.
+ * @throws QuorateError `state-missing`.
+ */
 export async function requireNodeState(node: MpcNode): Promise<MpcNodeLocalState> {
   const state = await node.state.read();
   if (state !== undefined) return state;
@@ -25,15 +28,15 @@ export function missingNodeStateError(node: string): QuorateError {
     `${node} has no local state, so it cannot detect whether its KV store was rolled back`,
     {
       hint:
-        'Restore its state file. Or have an operator run quorate shares status --export FILE, and start this node once with ' +
+        'Restore its state file. Or have an operator run quorate shares status --export FILE, and start this node once with that file: ' +
         'quorate node boot --acknowledgements FILE. Use --first-boot only on a node that has never had a share.',
     },
   );
 }
 
 /**
- * What the store says, up to the epoch that this node goes to by it.
- * @throws QuorateError `epoch-stale` when the store knows less than this node: it was rolled back, or cut off.
+ * Returns `view` with `committed` set to the latest committed epoch that this node may follow.
+ * @throws QuorateError `epoch-stale` if the KV store is behind the local state: it was rolled back or truncated.
  */
 export function limitWalletStateToNodeShareVersion(
   wallet: Wallet,
@@ -47,22 +50,25 @@ export function limitWalletStateToNodeShareVersion(
   if (committed >= state.committed) return { ...view, committed };
   const what = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
   if (view.rejected > 0) {
-    const rejected = formatCount(view.rejected, 'statement', 'statements');
-    throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} with an invalid signature or content`, {
+    const rejected = formatCount(view.rejected, 'signed statement', 'signed statements');
+    throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} whose signature or content is invalid`, {
       hint:
-        'In quorate.yaml, restore the nodes and signing keys that committed the current key shares. To change a key, use ' +
-        'quorate shares replace-key; to change the nodes, create a new wallet. If nothing was changed, the KV store was rolled back: ' +
-        'quorate shares refresh restores the commit record.',
+        'If the nodes or signing keys in quorate.yaml were edited, undo that edit. ' +
+        'To change a key, use quorate shares replace-key; to change the nodes, create a new wallet. ' +
+        'If quorate.yaml was not edited, the KV store was rolled back: run quorate shares refresh to copy the missing data from the other nodes.',
     });
   }
   throw new QuorateError('epoch-stale', what, {
     hint:
-      'The KV store was rolled back; find out who did it. Have an operator restore the commit record with quorate shares ' +
-      `refresh. If no KV store has that record, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
+      'The KV store was rolled back; find out who did it. Have an operator run quorate shares refresh to copy the missing data from the other nodes. ' +
+      `If no KV store has that data, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
   });
 }
 
-/** Reads the node's state, and then the wallet as the node follows it. @throws QuorateError as `requireNodeState` and `followed`. */
+/**
+ * Reads the node's local state, and then the wallet's state as this node follows it.
+ * @throws QuorateError as `requireNodeState` and `limitWalletStateToNodeShareVersion`.
+ */
 export async function readNodeWalletState(
   wallet: Wallet,
   node: MpcNode,
@@ -74,7 +80,10 @@ export async function readNodeWalletState(
   };
 }
 
-/** The epoch that this node follows. @throws QuorateError `epoch-uncommitted`, and as `readNodeWalletState`. */
+/**
+ * Reads the committed epoch that this node follows.
+ * @throws QuorateError `epoch-uncommitted`, and as `readNodeWalletState`.
+ */
 export async function readCommittedEpoch(
   wallet: Wallet,
   node: MpcNode,
@@ -88,17 +97,17 @@ export function requireCommittedEpoch(wallet: Wallet, view: WalletState): ShareE
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
   const unknownKeys =
-    'If this wallet had committed key shares before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
+    'If this wallet was in use before, the likely cause is that a signing key in quorate.yaml was changed without quorate shares replace-key.';
   throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet (no key shares are in use)`, {
     hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
   });
 }
 
 /**
- * Whether this node goes to an epoch once it has a commit record. One that was given up can get its last signature late, from
- * a stolen key, when others have signed a later epoch in its place. Who has signed the later one waits for that: both
- * need every node, so no two honest ones ever go different ways. When a threshold of nodes has acknowledged the earlier
- * one, an honest one is among them, which never signs the later one.
+ * Reports whether this node may switch to an epoch that has a commit record. An abandoned epoch can get its last
+ * signature late, from a stolen key, after nodes have signed a later epoch instead. A node that signed the later epoch
+ * waits for it: both epochs need every node, so honest nodes never diverge. If a threshold of nodes has acknowledged
+ * the earlier epoch, one of them is honest and will never sign the later one.
  */
 function follows(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState): boolean {
   if (one.commit === undefined) return false;
@@ -107,14 +116,14 @@ function follows(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState)
   );
 }
 
-/** The last epoch whose commit record the node has decided to sign; 0 when there is none since the committed one. */
+/** Returns the last epoch whose commit record the node has decided to sign, or 0 if none since the committed one. */
 export function getLastSignedEpoch({ decided, signed = 0 }: MpcNodeLocalState): number {
   return decided === undefined || decided.decision === 'abandoned' ? signed : decided.epoch;
 }
 
 /**
- * The state of a node that has seen the commit record of `current`; what it decided beyond that stays.
- * @throws QuorateError `node-busy` when another process has signed a later epoch since.
+ * Saves `current` as the committed epoch in the node's local state, keeping its decisions on later epochs.
+ * @throws QuorateError `node-busy` if another process has signed a later epoch in the meantime.
  */
 export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<void> {
   const { epoch } = current;
@@ -123,7 +132,7 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
   if (state !== undefined && !follows(wallet, state, current)) {
     throw new QuorateError(
       'node-busy',
-      `${node.name} approved a share refresh to an epoch later than ${epoch} while this command was running`,
+      `while this command was running, another process on ${node.name} approved key shares newer than key share epoch ${epoch}`,
       {
         hint: 'Try again.',
       },
@@ -134,14 +143,14 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
     ...(decided !== undefined && decided.epoch > epoch && { decided }),
     ...(signed > epoch && { signed }),
   };
-  // The node with the last signature sees the record before any other store has it, and never goes back behind it.
+  // Keep a copy: the last node to sign has the record before any other store does, and never goes back from it.
   await node.state.writeRecord(current.record);
   await node.state.write({ committed: epoch, ...beyond });
 }
 
 /**
- * Writes the node's own copy of the commit record into its store, for the case that no store has it any more.
- * @throws QuorateError `epoch-stale` when the node has no copy; `statement-invalid`.
+ * Publishes the node's local copy of the commit record to its KV store, for when no store has it any more.
+ * @throws QuorateError `epoch-stale` if the node has no copy; `statement-invalid`.
  */
 export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Promise<number> {
   const record = await node.state.readRecord();
@@ -159,7 +168,7 @@ export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Prom
   return committed;
 }
 
-/** What this node may not do, or cannot. */
+/** Returns an `epoch-conflict` error for an action that the refresh's state does not allow. */
 export function shareRefreshConflictError(wallet: Wallet, epoch: number, what: string): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
     hint: "Run quorate shares status to see each node's progress.",

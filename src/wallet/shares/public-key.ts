@@ -1,13 +1,13 @@
-/** A public key as text: its scheme, a colon, and the raw key in padded base64; one spelling of each. */
+/** A parsed public key. Its only valid text form is the scheme, a colon, and the raw key in padded base64. */
 interface RawKey<S extends string> {
   readonly scheme: S;
   readonly raw: Uint8Array;
 }
 
 /**
- * Reads such a text.
- * @param lengths the schemes, and the bytes of their raw keys.
- * @returns undefined for anything else. Whether it is a point of the curve is not looked into.
+ * Parses a public key's text form. Does not check that the key is a point on the curve.
+ * @param lengths the raw key length in bytes, by scheme.
+ * @returns undefined if the text is invalid.
  */
 export function parseRawPublicKey<S extends string>(
   text: string,
@@ -20,7 +20,7 @@ export function parseRawPublicKey<S extends string>(
   return { scheme: scheme as S, raw: new Uint8Array(raw) };
 }
 
-/** The text of a raw key. */
+/** Returns the text form of a raw public key. */
 export function formatRawPublicKey(scheme: string, raw: Uint8Array): string {
   return `${scheme}:${Buffer.from(raw).toString('base64')}`;
 }

@@ -14,20 +14,22 @@ import { signAndPublishEpochStatement } from './node-state.ts';
 import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 
-/** The conditions for retiring the epochs before a committed one, as far as the statements show them. */
+/** The preconditions for retiring the epochs before the committed one, evaluated from the signed statements. */
 
-/** The message of an epoch's test signature, in hexadecimal. As a hash of a fixed text, it cannot be a transaction. */
+/**
+ * Returns the hexadecimal message of an epoch's test signature. As a hash of a fixed text, it cannot be a transaction.
+ */
 export function computeTestSignatureChallenge({ commit = '' }: ShareEpochState): string {
   return hashEpochStatementText(`quorate-challenge/1\n${commit}`);
 }
 
-/** The reports of a node's backups that were made for its present custodians. */
+/** Returns the reports of a node's backups that were created for its current custodians. */
 export function listCurrentBackups(wallet: Wallet, epoch: ShareEpochState, node: string): readonly BackupReport[] {
   const custodians = wallet.backups?.get(node);
   return (epoch.backups.get(node) ?? []).filter((one) => custodians === undefined || one.custodians === custodians);
 }
 
-/** The nodes that must have a backup of the epoch, and have reported none. */
+/** Returns the nodes that must have a backup of the epoch, but have reported none. */
 export function listNodesWithoutBackup(wallet: Wallet, epoch: ShareEpochState): string[] {
   return [...(wallet.backups?.keys() ?? [])]
     .filter((node) => listCurrentBackups(wallet, epoch, node).length === 0)
@@ -38,19 +40,19 @@ export function listNodesWithLostShare(wallet: Wallet, epoch: ShareEpochState): 
   return [...wallet.nodes.keys()].filter((node) => isShareLost(epoch, node)).sort();
 }
 
-/** The nodes that still keep the epoch before `current`. */
+/** Returns the nodes that have not retired the epoch before `current`. */
 export function listNodesKeepingPreviousShare(wallet: Wallet, view: WalletState, current: ShareEpochState): string[] {
   const { previous } = current;
   const retired = view.epochs.get(previous)?.retired;
   return previous === 0 ? [] : [...wallet.nodes.keys()].filter((node) => retired?.has(node) !== true).sort();
 }
 
-/** The nodes whose confirmation is missing. A node that has retired the previous epoch is past confirming. */
+/** Returns the nodes whose confirmation is missing. A node that has retired the previous epoch needs none. */
 export function listUnconfirmedNodes(wallet: Wallet, view: WalletState, current: ShareEpochState): string[] {
   return listNodesKeepingPreviousShare(wallet, view, current).filter((node) => !current.confirmed.has(node));
 }
 
-/** Whether a node has staged an earlier epoch's share again. The other nodes need theirs to follow. */
+/** Reports whether a node has staged an earlier epoch's share again. The other nodes then need their earlier shares. */
 export function isRevertInProgress({ epochs, committed }: WalletState): boolean {
   return [...epochs.values()].some(
     (one) =>
@@ -60,13 +62,16 @@ export function isRevertInProgress({ epochs, committed }: WalletState): boolean 
   );
 }
 
-/** Whether the nodes can confirm the epoch without a person. */
+/** Reports whether the nodes can confirm the epoch without an operator. */
 export function canConfirmRefreshAutomatically(wallet: Wallet, epoch: ShareEpochState): boolean {
   const [first] = epoch.staged.values();
   return isVerifiableScheme(first?.header.scheme ?? '') || wallet.verifier?.readsShare === true;
 }
 
-/** The caller has read the node's share after it had the evidence, and after all backups were reported. */
+/**
+ * Publishes this node's confirmation. The caller must have reread the share after obtaining the evidence, and after all
+ * backups were reported.
+ */
 export async function publishRefreshConfirmation(
   wallet: Wallet,
   node: MpcNode,

@@ -50,7 +50,7 @@ import { assertSameWalletKey } from './wallet-public-key-check.ts';
  *   - a node hands over the previous epoch too, until every node has acknowledged the commit record;
  *   - a node that has signed a later epoch does not go to an earlier one whose last signature comes late (`follows`).
  *
- * The last shares that can sign are never destroyed: see `retire`.
+ * The last shares that can sign are never destroyed: see `retireEarlierEpochs`.
  */
 
 export type PendingShareRefreshPhase = 'staging' | 'signatures' | 'acknowledgements' | 'backups' | 'confirmations';
@@ -90,7 +90,7 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
     if (current !== undefined && (await retireEarlierEpochs(wallet, node, view, current))) {
       return { did: 'retired', epoch: current.previous };
     }
-    // Signing comes before the backup and the verifier, whose failure must not block the way out of a bad epoch.
+    // Sign before running the backup and the verifier, so that their failure cannot block leaving a bad epoch.
     const next = await signNext(wallet, node, await requireNodeState(node), view);
     if (current === undefined || next.did !== 'nothing' || isRevertInProgress(view)) return next;
     const secured = await backUpAndConfirm(wallet, node, view, current);
@@ -98,7 +98,7 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
   });
 }
 
-/** Switches to the committed epoch, and keeps the other nodes informed on whether this node can read its share. */
+/** Switches to the committed epoch, and reports to the other nodes whether this node can read its share. */
 async function follow(
   wallet: Wallet,
   node: MpcNode,
@@ -109,11 +109,11 @@ async function follow(
   const loss = await findShareLossError(wallet, node, current);
   const isAcknowledged = current.acknowledged.has(node.name);
   if (loss !== undefined && !isAcknowledged && state.committed < epoch) {
-    // The node stays with the previous epoch, which the others hand over as long as it does not acknowledge.
+    // Stay at the previous epoch. The other nodes keep loading it until this node acknowledges.
     await reportShareLostOrRestored(wallet, node, current, false);
     throw loss;
   }
-  // Also for a node whose disk was lost or restored since it acknowledged, which could take part in no later epoch.
+  // Also needed if the node's disk was lost or restored since it acknowledged, or it could join no later epoch.
   await saveCommittedEpoch(wallet, node, current);
   if (await reportShareLostOrRestored(wallet, node, current, loss === undefined)) {
     return { did: loss === undefined ? 'found' : 'lost', epoch };
@@ -149,7 +149,7 @@ async function signNext(
   return { did: 'signed', epoch: next.epoch };
 }
 
-/** Every check that can refuse the epoch runs here, before the signature that cannot be taken back. */
+/** Runs every check that can reject the epoch, and then signs its commit record, which cannot be undone. */
 async function signCommit(
   wallet: Wallet,
   node: MpcNode,
@@ -164,16 +164,16 @@ async function signCommit(
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      'this node has already abandoned this share refresh, approved different shares for it, or moved on to a later epoch',
+      'this MPC node cannot approve these key shares: it has already abandoned this share refresh, approved different shares, or started a later refresh',
     );
   }
-  // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
+  // The decision is final, and its signature may already be published. Withholding it would block all later epochs.
   if (decided?.epoch === epoch) return signAndPublishEpochStatement(node, 'commit', text);
   if (parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `the new key shares do not directly follow epoch ${state.committed}, whose share this node uses`,
+      `the new key shares were not created as the successor of this node's current share (key share epoch ${state.committed})`,
     );
   }
   const loss = await findShareLossError(wallet, node, next);
@@ -188,7 +188,7 @@ async function signCommit(
   await signAndPublishEpochStatement(node, 'commit', text);
 }
 
-/** Backs the committed epoch up, and confirms it. */
+/** Backs up the committed epoch, or confirms it if no backup is due. */
 async function backUpAndConfirm(
   wallet: Wallet,
   node: MpcNode,
@@ -204,7 +204,10 @@ async function backUpAndConfirm(
   return isConfirmed ? { did: 'confirmed', epoch: current.epoch } : undefined;
 }
 
-/** The statements that are still to come for a committed epoch. An epoch without any evidence awaits none. */
+/**
+ * Returns the phase that a committed epoch waits for. Confirmations are awaited only if they are automatic or have
+ * begun.
+ */
 export function findPendingRefreshPhase(
   wallet: Wallet,
   view: WalletState,

@@ -12,12 +12,12 @@ import {
 } from './envelope.ts';
 import { epochSchema } from './signed-node-statement.ts';
 
-/** Values as MPC programs and people write them, brought into the one spelling of a header. No message quotes a value. */
+/** Parsers that convert input from MPC programs and users to a header's canonical form. No message quotes a value. */
 
-/** The largest share in hexadecimal, and the largest commitment. */
+/** Fits the largest share in hexadecimal, plus the largest commitment. */
 export const MAX_KEY_SHARE_JSON_BYTES = 2 * MAX_MPC_SHARE_BYTES + (128 << 10);
 
-/** A share and its public data, as far as a document gives them. The receiver wipes the share. */
+/** A share, and the public data that its JSON document includes. The receiver wipes the share. */
 export interface KeyShareJsonInput {
   readonly share: Uint8Array;
   readonly scheme: string | undefined;
@@ -34,7 +34,7 @@ const asDocument: ErrorFactory = (problem) =>
     hint: 'Nothing was stored. Check that the MPC program succeeded, and that it prints one JSON object and nothing else.',
   });
 
-/** Lower-case hexadecimal without `0x`; undefined for any other text. */
+/** Returns lower-case hexadecimal without `0x`, or undefined if the text is not 1 to 128 hexadecimal bytes. */
 export function normaliseHex(text: string): string | undefined {
   const hex = text.trim().toLowerCase().replace(/^0x/, '');
   return v.is(curvePointSchema, hex) ? hex : undefined;
@@ -47,7 +47,7 @@ export function parseSharingScheme(value: unknown, refuse = asUsage): string {
 }
 
 export function parseShareIndex(value: unknown, refuse = asUsage): ShareHeader['index'] {
-  // A JSON number above 2^53 has lost digits before it gets here.
+  // A JSON number above 2^53 has already lost precision.
   const text = typeof value === 'number' && Number.isSafeInteger(value) ? value.toString() : value;
   const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
   if (index >= 0n && index <= MAX_SHARE_INDEX)
@@ -98,7 +98,7 @@ export function parseKeyShareJson(text: string): KeyShareJsonInput {
   };
 }
 
-/** Node's decoders skip characters that they do not know, so the text is checked first. */
+/** Decodes the share. Validates the text first, because Node's decoders skip invalid characters. */
 function decodeShare(base64: unknown, hex: unknown): Uint8Array {
   if ((base64 === undefined) === (hex === undefined)) throw asDocument('it must have either share or shareHex');
   if (hex !== undefined) {
@@ -115,7 +115,7 @@ function decodeShare(base64: unknown, hex: unknown): Uint8Array {
   return decode(base64, 'base64');
 }
 
-/** Into memory of its own, which can be wiped: `Buffer.from` would use Node's shared pool. */
+/** Decodes into dedicated memory that can be wiped: `Buffer.from` would use Node's shared pool. */
 function decode(text: string, encoding: 'hex' | 'base64'): Uint8Array {
   const bytes = Buffer.alloc(Buffer.byteLength(text, encoding));
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.write(text, encoding));

@@ -1,14 +1,14 @@
 import { listCurrentBackups } from './refresh-confirmation-checks.ts';
 import { type BackupReport, type ShareEpochState, isShareLost, type Wallet } from './share-version-state.ts';
 
-/** Where a node and its store are. */
+/** The cluster and region of a node and its KV store. */
 export interface MpcNodeLocation {
   readonly node: string;
   readonly cluster: string;
   readonly region: string;
 }
 
-/** Whether the wallet could still sign after one such loss, whichever node or cluster it hits. */
+/** Whether the wallet could still sign after any single loss of this kind. */
 export interface WalletLossTolerance {
   readonly loss: 'disk' | 'hsm' | 'cluster' | 'region';
   readonly survives: 'yes' | 'no' | 'unknown' | 'not applicable';
@@ -17,18 +17,21 @@ export interface WalletLossTolerance {
 
 type Copy = BackupReport['copies'][number];
 
-/** One event: the nodes that lose their share in it, and whether a copy of a backup outlives it, if that is known. */
+/** One failure: the nodes that lose their shares, and whether a backup copy survives it (undefined if unknown). */
 interface LossEvent {
   readonly nodes: readonly string[];
   readonly outlives: (copy: Copy) => boolean | undefined;
 }
 
 const UNVERIFIED_BACKUP_REASONS: Readonly<Record<string, string>> = {
-  disk: 'was only read back from the file system of its keys',
+  disk: "has no verified copy outside the file system that holds the node's keys",
   region: 'has no copy that is known to be in another region',
 };
 
-/** Only a backup of the committed epoch counts, and only one that its node has read back. Snapshots are not known here. */
+/**
+ * Assesses which single losses the wallet survives. Counts only backups of the committed epoch that their node has read
+ * back, and ignores cluster snapshots.
+ */
 export function assessLossTolerance(
   wallet: Wallet,
   current: ShareEpochState,
@@ -68,7 +71,7 @@ function assessEvent(
     .filter((node) => event.nodes.includes(node) || isShareLost(current, node))
     .sort();
   const left = wallet.nodes.size - gone.length;
-  if (left >= wallet.threshold) return { loss, survives: 'yes', reason: 'enough nodes keep their shares' };
+  if (left >= wallet.threshold) return { loss, survives: 'yes', reason: 'enough nodes remain to sign' };
   const copies = (node: string): Copy[] => listCurrentBackups(wallet, current, node).flatMap((report) => report.copies);
   const outlives = (node: string, copy: Copy): boolean | undefined =>
     loss === 'disk' && !event.nodes.includes(node) ? true : event.outlives(copy);
@@ -91,12 +94,12 @@ function assessEvent(
   return { loss, survives: 'no', reason };
 }
 
-/** The warning for a wallet that one loss can end; undefined where it has a spare node, or backups of all nodes. */
+/** Returns a warning if one loss can destroy the wallet: it has no spare node, and not all nodes have backups. */
 export function getNoRedundancyWarning(wallet: Wallet): string | undefined {
   const bare = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
   if (wallet.nodes.size > wallet.threshold || bare.length === 0) return undefined;
   return (
-    `${wallet.name} has no spare node, and no backup of ${bare.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
+    `${wallet.name} needs all its nodes to sign, and has no backup of ${bare.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
     'permanently. Give each node a backup in quorate.yaml, or accept the risk with "backup: none" in the wallet.'
   );
 }

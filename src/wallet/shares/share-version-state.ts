@@ -12,15 +12,15 @@ import {
   signedNodeStatementSchema,
 } from './signed-node-statement.ts';
 
-/** "My share of this epoch is stored under this hash, and I can read it." */
+/** States that the node has stored its share of this epoch under this hash, and can read it. */
 export const SHARE_STAGED_STATEMENT_FORMAT = {
   format: 'quorate-staged/1',
   schema: v.strictObject({ header: shareHeaderSchema, envelope: statementHashSchema }),
 } as const;
 
 /**
- * The commit record of an epoch: all nodes sign this same text. It exists, and decides, once every node has: a node
- * that signed it for an epoch signs nothing else for that epoch, and a node that abandoned the epoch never signs it.
+ * The commit record of an epoch: one text that all nodes sign. The epoch is committed once every node has signed it. A
+ * node signs at most one record per epoch, and none for an epoch that it has abandoned.
  */
 export const EPOCH_COMMIT_STATEMENT_FORMAT = {
   format: 'quorate-commit/1',
@@ -33,19 +33,19 @@ export const EPOCH_COMMIT_STATEMENT_FORMAT = {
   }),
 } as const;
 
-/** "I have not signed the commit record of this epoch, and never will." */
+/** States that the node has not signed this epoch's commit record, and never will. */
 export const EPOCH_ABANDONED_STATEMENT_FORMAT = {
   format: 'quorate-abandoned/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
-/** "I hold the commit record of this epoch, and a share of it that I can read." */
+/** States that the node has this epoch's commit record, and can read its share. */
 export const EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT = {
   format: 'quorate-acknowledged/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema, commit: statementHashSchema }),
 } as const;
 
-/** "I have destroyed my private keys of this epoch and of all earlier ones." */
+/** States that the node has destroyed its private keys of this epoch and all earlier ones. */
 export const EPOCH_RETIRED_STATEMENT_FORMAT = {
   format: 'quorate-retired/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
@@ -60,7 +60,7 @@ export const manualConfirmationSchema = v.strictObject({
   time: v.pipe(v.string(), v.isoTimestamp()),
 });
 
-/** The reason to believe that an epoch's shares belong together, and to the wallet's key. */
+/** Evidence that an epoch's shares are consistent, and belong to the wallet's key. */
 const evidenceSchema = v.variant('type', [
   v.strictObject({ type: v.literal('commitment') }),
   v.strictObject({ type: v.literal('verifier') }),
@@ -73,7 +73,7 @@ const evidenceSchema = v.variant('type', [
 ]);
 export type RefreshConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
 
-/** "I have this evidence, all backups are reported, and I have read my share again since." */
+/** States that the node has this evidence, that all backups are reported, and that it has reread its share since. */
 export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
   format: 'quorate-confirmed/1',
   schema: v.strictObject({
@@ -84,7 +84,7 @@ export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
   }),
 } as const;
 
-/** "I have read these copies of the backup of my share back." */
+/** States that the node has read back these copies of its share's backup. */
 export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
   format: 'quorate-backed-up/1',
   schema: v.strictObject({
@@ -99,7 +99,9 @@ export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
 } as const;
 export type BackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT.schema>;
 
-/** "I cannot read my share of this epoch", or, after a restore, "I can again". The highest `sequence` counts. */
+/**
+ * States that the node cannot read its share of this epoch, or can again after a restore. The highest `sequence` wins.
+ */
 export const SHARE_READABILITY_STATEMENT_FORMAT = {
   format: 'quorate-readable/1',
   schema: v.strictObject({
@@ -122,35 +124,35 @@ export const EPOCH_STATEMENT_FORMATS = {
 };
 export type EpochStatementType = keyof typeof EPOCH_STATEMENT_FORMATS;
 
-/** A signed statement as the stores hold it; every store's list grows towards the union of all. */
+/** A signed statement in a KV store. Every store's list converges to the union of all lists. */
 export const publishedEpochStatementSchema = v.strictObject({
   kind: v.picklist(Object.keys(EPOCH_STATEMENT_FORMATS) as EpochStatementType[]),
   ...signedNodeStatementSchema.entries,
 });
 export type PublishedEpochStatement = v.InferOutput<typeof publishedEpochStatementSchema>;
 
-/** The wallet as it is pinned: who its nodes are, and the threshold of its scheme. */
+/** A wallet's pinned settings: its nodes and their keys, and its threshold. */
 export interface Wallet {
   readonly name: string;
   readonly threshold: number;
   /** The nodes' signing keys, by name. */
   readonly nodes: ReadonlyMap<string, PinnedSigningKey>;
   readonly formerKeys?: readonly FormerSigningKey[];
-  /** The nodes that must have a backup, each with the hash of its custodians where this machine knows them. */
+  /** The nodes that must have a backup, each with the hash of its custodians if this machine knows them. */
   readonly backups?: ReadonlyMap<string, string | undefined>;
-  /** The key that owns the funds, in hexadecimal, where it is pinned. */
+  /** The key that owns the funds, in hexadecimal, if it is pinned. */
   readonly publicKey?: string;
   readonly verifier?: { readonly program: string; readonly readsShare: boolean };
 }
 
-/** A signing key that was replaced. It counts for statements about epochs up to its last one. */
+/** A replaced signing key. It remains valid for statements about epochs up to `lastEpoch`. */
 export interface FormerSigningKey {
   readonly node: string;
   readonly key: PinnedSigningKey;
   readonly lastEpoch: number;
 }
 
-/** Whether the statement's node signed it, with a key that counts for the epoch. */
+/** Reports whether the statement's node signed it with a key that is valid for the epoch. */
 export function isSignedByNode(wallet: Wallet, format: string, signed: SignedNodeStatement, epoch: number): boolean {
   if (!wallet.nodes.has(signed.node)) return false;
   return (
@@ -172,14 +174,15 @@ export interface ShareEpochState {
   readonly retired: ReadonlySet<string>;
   readonly confirmed: ReadonlyMap<string, RefreshConfirmationEvidence>;
   readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
-  /** Each node's last report on whether it can read its share; most nodes never need to make one. */
+  /** Each node's latest report on whether it can read its share. Most nodes never publish one. */
   readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
   /**
-   * Who signed what excludes what they also signed: their key is stolen, or their state or store was rolled back. Such an
-   * epoch is never signed; the record of one that was committed before anybody knew holds, because nodes may run on it.
+   * The nodes that signed contradictory statements: their key was stolen, or their state or store was rolled back. Such
+   * an epoch is never signed. If it was committed before the contradiction was known, it stays committed, because nodes
+   * may be using it.
    */
   readonly contradicted: ReadonlySet<string>;
-  /** The commit record that all nodes signed, where it exists. More statements never undo it. */
+  /** The commit record, if all nodes have signed it. Further statements never undo it. */
   readonly commit?: string;
   /** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
   readonly previous: number;
@@ -191,14 +194,14 @@ export interface WalletState {
   readonly epochs: ReadonlyMap<number, ShareEpochState>;
   /** The last epoch with a commit record; 0 when there is none. */
   readonly committed: number;
-  /** How many statements were signed by nobody who is pinned, or are of another wallet. */
+  /** The number of statements that no pinned node signed, or that belong to another wallet. */
   readonly rejected: number;
 }
 
 /**
- * What the statements say together, in whatever order they are. What nobody pinned has signed counts for nothing, and so
- * does what makes no sense. No single node can make this fail.
- * @throws QuorateError `epoch-conflict` when every node signed two commit records of one epoch.
+ * Computes the wallet's state from its statements, in any order. Ignores statements that are malformed or not signed by
+ * a pinned node. No single node can make this fail.
+ * @throws QuorateError `epoch-conflict` if every node signed two commit records for one epoch.
  */
 export function computeWalletState(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
   const known = views.get(statements);
@@ -208,7 +211,9 @@ export function computeWalletState(wallet: Wallet, statements: readonly Publishe
   return view;
 }
 
-/** A store returns the same list while nothing changes, and a waiting node evaluates it at every step. */
+/**
+ * Caches states by list: a store returns the same list while it is unchanged, and a waiting node evaluates it often.
+ */
 const views = new WeakMap<
   readonly PublishedEpochStatement[],
   { readonly wallet: Wallet; readonly view: WalletState }
@@ -225,22 +230,22 @@ function evaluate(wallet: Wallet, statements: readonly PublishedEpochStatement[]
   return { epochs, committed, rejected };
 }
 
-/** Whether every node holds the commit record. */
+/** Reports whether every node has acknowledged the commit record. */
 export function isAcknowledgedByAllNodes(wallet: Wallet, epoch: ShareEpochState): boolean {
   return [...wallet.nodes.keys()].every((name) => epoch.acknowledged.has(name));
 }
 
-/** Whether a node has reported that it cannot read its share of the epoch. */
+/** Returns true if a node has reported that it cannot read its share of the epoch. */
 export function isShareLost({ readable }: ShareEpochState, node: string): boolean {
   return readable.get(node)?.readable === false;
 }
 
-/** Whether no honest node signs the epoch's commit record any more: a node abandoned it, or contradicted itself. */
+/** Reports whether an uncommitted epoch has failed: a node abandoned it, or signed contradictory statements. */
 export function isRefreshAbandonedOrContradicted({ commit, abandoned, contradicted }: ShareEpochState): boolean {
   return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
 }
 
-/** The values that all shares of one epoch have in common, as a text that can be compared. */
+/** Serialises the header fields that all shares of one epoch have in common, for comparison. */
 export function serialiseCommonShareFields({
   previous,
   scheme,
@@ -257,10 +262,10 @@ export function createEmptyShareEpochState(epoch: number): ShareEpochState {
 }
 
 /**
- * The commit record that is to be signed, once every node has staged.
- * @returns undefined while a node is missing.
- * @throws QuorateError `epoch-conflict` when the nodes' shares are not of one set: other previous epoch, scheme,
- * threshold, commitment or run, or one index twice; when a node contradicted itself.
+ * Builds the commit record to sign, once every node has staged a share.
+ * @returns undefined while a node's share is missing.
+ * @throws QuorateError `epoch-conflict` if the shares differ in previous epoch, scheme, threshold, commitment or run,
+ * if two have the same index, or if a node contradicted itself.
  */
 export function buildCommitRecord(
   wallet: Wallet,
@@ -274,7 +279,7 @@ export function buildCommitRecord(
     throw epochConflictError(
       wallet,
       view.epoch,
-      `${liar} has signed two contradictory statements about this key share epoch`,
+      `${liar} has signed two conflicting progress reports for this key share epoch`,
     );
   }
   if (first?.found === undefined) return undefined;
@@ -284,7 +289,7 @@ export function buildCommitRecord(
     if (found === undefined) return undefined;
     if (found.header.from !== first.found.header.from) {
       const hint =
-        'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
+        'The key shares in use are unchanged. On every node, choose the same earlier epoch (version of the key shares), with quorate shares revert or quorate shares restore --go-back.';
       throw epochConflictError(
         wallet,
         view.epoch,
@@ -297,10 +302,14 @@ export function buildCommitRecord(
       found.header.threshold !== wallet.threshold
     ) {
       const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
-      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} staged shares from different ${what}`);
+      throw epochConflictError(
+        wallet,
+        view.epoch,
+        `${node} and ${first.node} stored new shares from different ${what}`,
+      );
     }
     if (indices.has(found.header.index))
-      throw epochConflictError(wallet, view.epoch, `two nodes staged shares with the same index`);
+      throw epochConflictError(wallet, view.epoch, 'two nodes stored new shares with the same index');
     indices.add(found.header.index);
     envelopes.push({ node, envelope: found.envelope });
   }
@@ -323,9 +332,9 @@ interface Draft extends ShareEpochState {
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
   readonly record: PublishedEpochStatement[];
-  /** Statements that count only if they name the epoch's commit record. */
+  /** Statements that count only if they refer to the epoch's commit record. */
   readonly pending: { readonly commit: string; readonly apply: () => void }[];
-  /** All that a node staged, by text. */
+  /** All staged statements, by node and text. */
   readonly stagings: Map<string, Map<string, Staged>>;
   commit?: string;
   previous: number;
@@ -350,7 +359,7 @@ function newDraft(epoch: number): Draft {
   };
 }
 
-/** The epoch that a statement is about; undefined where no pinned node of the wallet signed it, or it makes no sense. */
+/** Returns a statement's epoch, or undefined if it is malformed or not signed by a pinned node of the wallet. */
 export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedEpochStatement): number | undefined {
   const subject = readSubject(one);
   if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return undefined;
@@ -369,7 +378,7 @@ function accept(wallet: Wallet, one: PublishedEpochStatement, epochs: Map<number
   return true;
 }
 
-/** The wallet and the epoch that a statement is about; undefined for nonsense, which must not stop other nodes. */
+/** Returns a statement's wallet and epoch, or undefined if it is malformed, which must not block other nodes. */
 function readSubject(one: PublishedEpochStatement): { wallet: string; epoch: number; node?: string } | undefined {
   try {
     const statement = parseSignedNodeStatement<(typeof EPOCH_STATEMENT_FORMATS)[EpochStatementType]['schema']>(
@@ -403,7 +412,7 @@ function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
     case 'confirmed': {
       const { commit, evidence } = parseSignedNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, one);
       const apply = (): void => {
-        // Evidence that comes later takes the place of a decision, in any order of the statements.
+        // Actual evidence takes precedence over a manual decision, in any order of the statements.
         if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
       };
       draft.pending.push({ commit, apply });
@@ -418,7 +427,7 @@ function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
     case 'readable': {
       const { sequence, readable } = parseSignedNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, one);
       const last = draft.readable.get(node)?.sequence ?? 0;
-      // A store that was rolled back can make a node use a number twice: then the loss counts.
+      // After a store rollback, a node can reuse a sequence number. The loss report then wins.
       if (sequence > last || (sequence === last && !readable)) draft.readable.set(node, { sequence, readable });
       return;
     }
@@ -433,7 +442,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
   const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
   const decided = [...votes.values()].filter((one) => {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
-    // A record that names other nodes is of another wallet with the same name.
+    // A record that lists other nodes belongs to another wallet with the same name.
     return (
       parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, one)
         .staged.map(({ node }) => node)
@@ -444,7 +453,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     throw epochConflictError(
       wallet,
       draft.epoch,
-      'every MPC node has signed two different commit records for this key share epoch',
+      'every MPC node has approved two different sets of shares for this key share epoch',
       'Do not start the MPC nodes: either all their state files were rolled back, or all their signing keys were stolen.',
     );
   }
@@ -472,8 +481,8 @@ function epochConflictError(
   wallet: Wallet,
   epoch: number,
   what: string,
-  hint = 'Nothing was committed. Run the MPC protocol again on all nodes: quorate shares put without --epoch abandons this ' +
-    `epoch, and so does quorate shares refresh ${wallet.name} --node NODE --abandon ${epoch}.`,
+  hint = 'The key shares in use are unchanged. Run the MPC protocol again on all nodes, and store the result with quorate shares put without --epoch, which abandons this attempt. ' +
+    `To abandon it without new shares, run quorate shares refresh ${wallet.name} --node NODE --abandon ${epoch}.`,
 ): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, { hint });
 }

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { type PinnedSigningKey, type NodeSigner, isValidNodeSignature } from './signing.ts';
 
-/** The names of wallets and nodes: what is safe in a path, a policy and a line of output. */
+/** A wallet or node name, which is safe to use in a path, a policy and a line of output. */
 export const walletOrNodeNameSchema = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'lowercase letters, digits and dashes'),
@@ -11,7 +11,7 @@ export function isWalletName(text: string): boolean {
   return v.is(walletOrNodeNameSchema, text);
 }
 
-/** Epochs count up from 1; one that was abandoned is never used again. */
+/** Epochs count up from 1. An abandoned number is never reused. */
 export const epochSchema = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(2 ** 32 - 1));
 /** SHA-256 in lower-case hexadecimal. */
 export const statementHashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
@@ -19,7 +19,7 @@ export const statementHashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/))
 const MAX_BASE64_CHARACTERS = 6 << 20;
 export const base64Schema = v.pipe(v.string(), v.maxLength(MAX_BASE64_CHARACTERS), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));
 
-/** A text that a node has signed. The signature covers exactly this text, under the name of its kind. */
+/** A text signed by a node. The signature covers the format's name and exactly this text. */
 export interface SignedNodeStatement {
   readonly node: string;
   readonly text: string;
@@ -33,16 +33,16 @@ export const signedNodeStatementSchema = v.strictObject({
   signature: base64Schema,
 });
 
-/** One kind of statement: its schema, in the order in which its keys are written. */
+/** The format of one kind of statement. Keys are serialised in the schema's order. */
 export interface NodeStatementFormat<S extends v.GenericSchema> {
-  /** What a signature of it is good for, and its version: `quorate-share/1`. */
+  /** The format's name and version, such as `quorate-share/1`, which the signature also covers. */
   readonly format: string;
   readonly schema: S;
 }
 
 /**
- * The one text of a statement. Values are texts, whole numbers, lists and maps with the order of keys that the schema
- * gives, so that the same statement always has the same bytes.
+ * Returns the canonical text of a statement. Values are strings, integers, lists and maps with keys in the schema's
+ * order, so the same statement always has the same bytes.
  */
 export function serialiseNodeStatement<S extends v.GenericSchema>(
   kind: NodeStatementFormat<S>,
@@ -54,7 +54,7 @@ export function serialiseNodeStatement<S extends v.GenericSchema>(
 }
 
 /**
- * Reads the text of a statement back. There is one spelling of each: anything else is refused.
+ * Parses a statement's text. Accepts only the canonical form.
  * @throws QuorateError `statement-invalid`.
  */
 export function parseNodeStatement<S extends v.GenericSchema>(
@@ -63,17 +63,17 @@ export function parseNodeStatement<S extends v.GenericSchema>(
 ): v.InferOutput<S> {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
-    throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
+    throw new QuorateError('statement-invalid', `the MPC node's signed data is not in the ${kind.format} format`, {
       hint: "The node's signed message was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.",
     });
   }
   return result.output;
 }
 
-/** What was read from each statement, for those who judge the same ones again and again. */
+/** Caches parsed statements, because the same ones are evaluated repeatedly. */
 const parsedStatements = new WeakMap<SignedNodeStatement, { readonly format: string; readonly value: unknown }>();
 
-/** As `parseNodeStatement`, of a signed one. It is not to be changed. */
+/** Like `parseNodeStatement`, for a signed statement. The result is cached, and must not be modified. */
 export function parseSignedNodeStatement<S extends v.GenericSchema>(
   kind: NodeStatementFormat<S>,
   signed: SignedNodeStatement,
@@ -85,7 +85,7 @@ export function parseSignedNodeStatement<S extends v.GenericSchema>(
   return value;
 }
 
-/** What is signed: the kind, so that a signature for one is void for every other, then the text. */
+/** Returns the bytes to sign. The format comes first, so that a signature is invalid for every other format. */
 function signedBytes(format: string, text: string): Uint8Array {
   return new TextEncoder().encode(`${format}\n${text}`);
 }
@@ -106,7 +106,7 @@ const signatureResults = new WeakMap<
   { readonly format: string; readonly key: PinnedSigningKey; readonly good: boolean }[]
 >();
 
-/** Whether `key` made the signature. A node without a key has signed nothing. */
+/** Reports whether the signature is valid for `key`. Returns false if `key` is undefined. */
 export function isStatementSignedWithKey(
   format: string,
   signed: SignedNodeStatement,

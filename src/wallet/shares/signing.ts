@@ -2,22 +2,22 @@ import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 
 import { QuorateError } from '../../core/errors.ts';
 import { parseRawPublicKey, formatRawPublicKey } from './public-key.ts';
 
-/** Ed25519 (RFC 8032), or P-256 with SHA-256 (FIPS 186-5) where the private half lives in a PKCS#11 token. */
+/** Ed25519 (RFC 8032), or P-256 with SHA-256 (FIPS 186-5) if the private key is in a PKCS#11 token. */
 type SigningScheme = 'ed25519' | 'p256';
 
-/** A node's signing key as it is pinned: `ed25519:` or `p256:` and the raw public key (32 or 65 bytes) in base64. */
+/** A node's pinned signing key: `ed25519:` or `p256:` and the raw public key (32 or 65 bytes) in base64. */
 export type PinnedSigningKey = string;
 
-/** Signs as one node. The private half stays where it is. */
+/** Signs for one node, without exposing the private key. */
 export interface NodeSigner {
   readonly key: PinnedSigningKey;
-  /** The signature over `bytes`: 64 bytes for both schemes (P-256: r and s, IEEE P1363). */
+  /** Signs `bytes`. The signature has 64 bytes in both schemes (P-256: r and s, IEEE P1363). */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
-  /** Why this node cannot sign. Reading a share needs no signature, so a node without its key can still boot. */
+  /** The reason why this node cannot sign. Reading a share needs no signature, so the node can still boot. */
   readonly absent?: QuorateError;
 }
 
-/** The signer of a node whose signing key is missing, or is not the pinned one. */
+/** Returns a signer that fails with `absent`, for a node whose signing key is missing or is not the pinned one. */
 export function createUnavailableSigner(absent: QuorateError): NodeSigner {
   return { key: '', absent, sign: () => Promise.reject(absent) };
 }
@@ -34,14 +34,20 @@ export function isValidSigningKey(text: string): boolean {
   return parse(text) !== undefined;
 }
 
-/** The key as Node has it. @throws QuorateError `key-unusable`. */
+/**
+ * Parses a pinned key into a KeyObject.
+ * @throws QuorateError `key-unusable`.
+ */
 export function parseSigningPublicKey(key: PinnedSigningKey): KeyObject {
   const parsed = parse(key);
   if (parsed === undefined) throw unusable();
   return parsed;
 }
 
-/** Whether `key` made `signature` over exactly `bytes`. @throws QuorateError as `parseSigningPublicKey`. */
+/**
+ * Reports whether `signature` is valid for `key` and `bytes`.
+ * @throws QuorateError as `parseSigningPublicKey`.
+ */
 export function isValidNodeSignature(key: PinnedSigningKey, bytes: Uint8Array, signature: Uint8Array): boolean {
   const publicKey = parseSigningPublicKey(key);
   if (signature.length !== SIGNATURE_BYTES) return false;
@@ -51,7 +57,7 @@ export function isValidNodeSignature(key: PinnedSigningKey, bytes: Uint8Array, s
 }
 
 /**
- * A signer over a private key in memory, as PKCS#8 PEM.
+ * Creates a signer from a PKCS#8 PEM private key.
  * @throws QuorateError `key-unusable`.
  */
 export function createSignerFromPem(pem: string): NodeSigner {
@@ -78,7 +84,7 @@ function schemeOf(key: KeyObject): SigningScheme {
   throw unusable();
 }
 
-/** A wallet has few keys and many statements: each is parsed once. */
+/** Caches parsed keys, because a wallet has few keys and many statements. */
 const parsedKeys = new Map<PinnedSigningKey, KeyObject>();
 
 function parse(key: PinnedSigningKey): KeyObject | undefined {

@@ -36,7 +36,7 @@ import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { signNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
-/** A share that a node is given to stage. */
+/** A new share for a node to stage: to store and announce before its epoch is committed. */
 export interface ShareToStage extends Pick<ShareHeader, 'scheme' | 'index'> {
   readonly share: Uint8Array;
   readonly commitment: readonly string[];
@@ -51,12 +51,12 @@ interface Staging {
   readonly commitment: CommitmentCheckResult;
 }
 
-/** The committed epoch, those that are kept because it is not confirmed, and those that are staged. */
+/** The limit includes the committed epoch, earlier epochs kept until it is confirmed, and staged epochs. */
 export const MAX_STORED_SHARE_VERSIONS = 64;
 
 /**
- * Checks, encrypts, stores and reads back this node's share of an epoch, and publishes that. Repeating it with the same
- * share changes nothing. Nothing is stored or abandoned for a share that a check refuses.
+ * Verifies, encrypts, stores and reads back this node's share of an epoch, and publishes a staged statement. Idempotent
+ * for the same share. If a check rejects the share, nothing is stored or abandoned.
  * @throws QuorateError `epoch-conflict`, `epoch-stale`, `commitment-mismatch`, `share-invalid`, `node-busy`, and as the
  * store does.
  */
@@ -65,9 +65,9 @@ export function stageShare(wallet: Wallet, node: MpcNode, given: ShareToStage): 
 }
 
 /**
- * Stages the share of an earlier epoch, which this node has kept, as the next epoch. Going back is a commit like any
- * other: it takes all nodes, and the epoch numbers only rise, so a rolled-back store cannot cause it.
- * @throws QuorateError `share-undecryptable` when the node no longer has that share; as `stage`.
+ * Stages this node's share of an earlier epoch as the next epoch. A revert is an ordinary commit: it needs all nodes,
+ * and epoch numbers only increase, so a rolled-back store cannot cause one.
+ * @throws QuorateError `share-undecryptable` if the node no longer has that share; as `stageShare`.
  */
 export function stageRevertToEarlierShare(
   wallet: Wallet,
@@ -81,7 +81,7 @@ export function stageRevertToEarlierShare(
       throw shareRefreshConflictError(
         wallet,
         from,
-        `the nodes can only revert to key shares from before the committed epoch (${view.committed})`,
+        `the nodes can only revert to key shares older than the current ones (epoch ${view.committed})`,
       );
     }
     if ((await findShareLossError(wallet, node, from)) !== undefined) {
@@ -137,10 +137,10 @@ export async function restageShareAsNewerVersion(
   return last.epoch;
 }
 
-/** The share of an earlier epoch, ready to be staged again. */
+/** Returns an earlier epoch's share in the form needed to stage it again. */
 export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
   const { scheme, index, commitment, run } = header;
-  // An epoch that went back has the shares of its source, which other nodes may take from either.
+  // An epoch created by a revert has the same shares as its source. Name the source, so that nodes can use either.
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
 }
 
@@ -178,7 +178,7 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): 
   return { epoch, commitment };
 }
 
-/** The nodes choose without talking to each other: each joins the epoch of the same run, or takes the next number. */
+/** Chooses an epoch without coordination between nodes: the open epoch of the same run, or else the next number. */
 async function chooseEpoch(
   wallet: Wallet,
   node: MpcNode,
@@ -235,12 +235,16 @@ async function assertStageable(
     );
   }
   if (epoch <= view.committed)
-    throw shareRefreshConflictError(wallet, epoch, `key share epoch ${view.committed} is already committed`);
+    throw shareRefreshConflictError(
+      wallet,
+      epoch,
+      `all nodes have already approved key share epoch ${view.committed}; new shares need a higher epoch number`,
+    );
   if (epoch <= lastFormerEpoch(wallet)) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `a former signing key is still valid for this key share epoch; use an epoch above ${lastFormerEpoch(wallet)}`,
+      `new key shares must not use an epoch for which a replaced signing key is still accepted; use an epoch above ${lastFormerEpoch(wallet)}`,
     );
   }
   if ((state.decided?.epoch ?? 0) > epoch)
@@ -250,12 +254,14 @@ async function assertStageable(
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      'this key share epoch was abandoned, or a node signed conflicting records for it; use the next epoch number',
+      'this key share epoch cannot be used: its refresh was cancelled, or a node signed conflicting progress reports for it; use the next epoch number',
     );
   }
 }
 
-/** A node that has lost its share of the committed epoch cannot acknowledge it, and still needs the next one. */
+/**
+ * Moves a node past a committed epoch whose share it has lost. It cannot acknowledge that epoch, but needs the next.
+ */
 async function leaveLostEpoch(
   wallet: Wallet,
   node: MpcNode,
@@ -279,14 +285,14 @@ function assertNoOpenVote(
   if (open === undefined || open >= epoch || open <= view.committed) return;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: this node has already approved the share refresh to epoch ${open}, which is unfinished`,
+    `${wallet.name}: an earlier share refresh (to key share epoch ${open}) is unfinished, and this node has already approved it`,
     {
-      hint: 'Finish that refresh with quorate shares refresh on all nodes, or abandon it on a node that has not approved it.',
+      hint: `To finish the earlier refresh, run quorate shares refresh on all nodes. To cancel it, add --abandon ${open} on a node that has not approved its shares yet.`,
     },
   );
 }
 
-/** An earlier attempt that is still open would keep the node waiting for shares that will never come. */
+/** Abandons earlier open attempts, which would keep the node waiting for shares that will never arrive. */
 async function abandonEarlier(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
   const state = await requireNodeState(node);
   const earlier = [...view.epochs.values()]
@@ -314,11 +320,11 @@ async function store(
       (await requireNodeState(node)).decided?.epoch === epoch ||
       view.epochs.get(epoch)?.staged.has(node.name) === true
     ) {
-      // Encrypted again, it would be another envelope than the one that the nodes were told of.
+      // Encrypting again would produce a different envelope from the one announced to the other nodes.
       throw shareRefreshConflictError(
         wallet,
         epoch,
-        'this node has already staged a share for this epoch, but it is missing from the KV store; use the next epoch number',
+        'this node has already announced a share for this key share epoch, but it is missing from the KV store; use the next epoch number',
       );
     }
     await assertBelowEpochLimit(wallet, node, header);
@@ -332,16 +338,16 @@ async function store(
     if (isSame(own, header, share)) return { header: own.header, envelope: own.envelope };
     throw new QuorateError(
       'epoch-conflict',
-      `${wallet.name}, epoch ${epoch}: this node has already staged a different share for this epoch`,
+      `${wallet.name}, epoch ${epoch}: this node has already stored a different share for this epoch`,
       {
-        hint: 'This share was not stored. Store shares from the same run on all nodes under the next epoch number, or omit --epoch.',
+        hint: 'This share was not stored. All nodes must store shares from one run of the MPC protocol: use the next epoch number on all of them, or omit --epoch.',
       },
     );
   });
   await signAndPublishEpochStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
 }
 
-/** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
+/** Enforces the limit on stored epochs. A revert is exempt: it is how a store full of bad epochs recovers. */
 async function assertBelowEpochLimit(
   wallet: Wallet,
   node: MpcNode,
@@ -353,8 +359,8 @@ async function assertBelowEpochLimit(
     `${wallet.name}: the KV store has reached its limit of ${MAX_STORED_SHARE_VERSIONS} key share epochs`,
     {
       hint:
-        'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +
-        'epochs with quorate shares refresh WALLET --node NODE --abandon EPOCH.',
+        'Run quorate shares confirm for the current key shares, so that the older ones are destroyed. ' +
+        'To discard the shares of an unfinished refresh, run quorate shares refresh WALLET --node NODE --abandon EPOCH.',
     },
   );
 }

@@ -17,11 +17,11 @@ import {
 import { findPendingRefreshPhase } from './refresh-steps.ts';
 import type { NodeKvStoreAnomalies } from './copy-epoch-statements.ts';
 
-/** Where a wallet stands, by the statements of its nodes. */
+/** A wallet's status, computed from its nodes' signed statements. */
 export interface WalletStatus {
   /** The last epoch with a commit record; 0 for none. */
   readonly committed: number;
-  /** Whether the nodes have taken every step that they can take without a person. Earlier epochs may be `kept`. */
+  /** Whether the nodes have taken every step that needs no operator. Earlier epochs may still be `kept`. */
   readonly settled: boolean;
   /** The epoch that is being staged or signed, if there is one. */
   readonly next?: number;
@@ -36,20 +36,20 @@ interface NodeStatus {
   readonly node: string;
   readonly staged: readonly number[];
   readonly signed: readonly number[];
-  /** Without the epochs whose share the node has lost. */
+  /** Excludes the epochs whose share the node has lost. */
   readonly acknowledged: readonly number[];
   readonly backedUp: readonly number[];
   readonly confirmed: readonly number[];
   readonly retired: readonly number[];
   readonly abandoned: readonly number[];
   readonly lost: readonly number[];
-  /** The epochs in which it signed two statements that exclude each other. */
+  /** The epochs for which the node signed contradictory statements. */
   readonly contradicted: readonly number[];
-  /** The evidence with which it confirmed the committed epoch. */
+  /** The evidence with which the node confirmed the committed epoch. */
   readonly evidence?: RefreshConfirmationEvidence;
 }
 
-/** Something that a person has to know or to do, with the next step. */
+/** A problem that needs an operator's attention, with the next step. */
 export interface WalletStatusWarning {
   readonly code:
     | 'share-lost'
@@ -65,7 +65,9 @@ export interface WalletStatusWarning {
 
 const NO_ANOMALIES: NodeKvStoreAnomalies = { rolledBack: [], unknownSigners: [] };
 
-/** The view in which the share of a node with a rolled-back store counts as lost, until that node reports otherwise. */
+/**
+ * Returns a view in which the share of a node with a rolled-back store counts as lost, until the node reports again.
+ */
 export function markRolledBackSharesLost(view: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return view;
@@ -135,7 +137,7 @@ export function listKvStoreAnomalyWarnings(
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): WalletStatusWarning => {
-      const text = `${node}'s key share statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s signed statements (progress reports) do not match its signing key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
@@ -169,7 +171,7 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
   ];
 }
 
-/** Every node has staged a share, and yet no epoch has all of them: each node would wait for the others for ever. */
+/** Warns if every node has staged a share but no epoch has all of them: the nodes would wait for each other forever. */
 function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
   const open = [...epochs.values()].filter(
     (one) => one.epoch > committed && !isRefreshAbandonedOrContradicted(one) && one.staged.size > 0,
@@ -177,7 +179,7 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): Wall
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
   const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
-  const text = `The nodes stored new shares under different epochs (${numbers.join(' and ')}). Run the refresh again on all nodes, with a run id.`;
+  const text = `The nodes stored new shares under different epochs (${numbers.join(' and ')}). Run the refresh again on all nodes, and give quorate shares put the same --run value on each.`;
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
@@ -189,12 +191,12 @@ function recoveryStep(wallet: Wallet, current: ShareEpochState, node: string, ke
       ? undefined
       : `revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
   if (wallet.backups?.has(node) === true) {
-    // The report of a backup can be lost with a store.
-    return `If it has a backup of this epoch, run on that node: ${restore}. Otherwise ${revert ?? 'restore earlier backups on every node, with --go-back'}`;
+    // A backup may exist even so: its report can be lost with a KV store.
+    return `If ${node} has a backup of key share epoch ${current.epoch}, run on that node: ${restore}. Otherwise ${revert ?? 'restore an earlier backup on every node, with quorate shares restore --go-back'}`;
   }
   if (revert !== undefined) return `To recover, ${revert}`;
   return wallet.nodes.size - listNodesWithLostShare(wallet, current).length >= wallet.threshold
-    ? 'Generate a new share for this node with the MPC program, as the next key share version (epoch).'
+    ? 'Run a share refresh with the MPC program, to give this node a new share.'
     : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
 
@@ -205,15 +207,17 @@ function keptAdvice(
   { first, last }: NonNullable<WalletStatus['kept']>,
 ): WalletStatusWarning {
   const which =
-    first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
+    first < last
+      ? `The old key shares of epochs ${first} to ${last} are still stored, and`
+      : `The old key shares of epoch ${last} are still stored, and`;
   const unconfirmed = listUnconfirmedNodes(wallet, view, current);
   const isBlocked =
     listNodesWithLostShare(wallet, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
   const step = isBlocked
-    ? `No earlier share is destroyed while a share or a backup of epoch ${current.epoch} is missing.`
+    ? `They are not destroyed while a current share or its backup (epoch ${current.epoch}) is missing.`
     : unconfirmed.length === 0 || canConfirmRefreshAutomatically(wallet, current)
-      ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
+      ? `Run quorate shares refresh ${wallet.name} --node NODE on each node, while an operator runs it without --node.`
       : current.confirmed.size > 0
         ? `Key share epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
         : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;

@@ -61,7 +61,7 @@ export async function withDecryptedShare<T>(
     throw shareRefreshConflictError(
       wallet,
       number,
-      `the stored share of ${node.name} does not match the commit record`,
+      `the stored share of ${node.name} is not the one that all nodes approved`,
     );
   }
   const salted = await decryptSaltedShare(envelope, opener);
@@ -77,7 +77,10 @@ export async function withDecryptedShare<T>(
   }
 }
 
-/** Decrypts the node's share, only to see that it can. @throws as `withDecryptedShare`. */
+/**
+ * Decrypts the node's share to verify that it is readable, and returns its header.
+ * @throws as `withDecryptedShare`.
+ */
 export function readVerifiedShareHeader(
   wallet: Wallet,
   node: MpcNode,
@@ -86,7 +89,7 @@ export function readVerifiedShareHeader(
   return withDecryptedShare(wallet, node, epoch, ({ header }) => header);
 }
 
-/** The errors for a share that is missing, overwritten or damaged, unlike those for a server or HSM that is offline. */
+/** Error codes that mean a share is missing, overwritten or corrupt, rather than that a server or HSM is offline. */
 const SHARE_LOSS_CODES: readonly ErrorCode[] = [
   'share-undecryptable',
   'share-invalid',
@@ -94,7 +97,7 @@ const SHARE_LOSS_CODES: readonly ErrorCode[] = [
   'epoch-conflict',
 ];
 
-/** The reason why the node's share is lost; undefined when it can be read. Other errors are thrown. */
+/** Returns the error that shows the node's share is lost, or undefined if it is readable. Throws other errors. */
 export async function findShareLossError(
   wallet: Wallet,
   node: MpcNode,
@@ -110,8 +113,8 @@ export async function findShareLossError(
 }
 
 /**
- * Whether an envelope holds the share that the commit record names. A restored share is encrypted again, so its envelope
- * differs, but its header, with the hash of the salted share, is the staged one.
+ * Reports whether an envelope holds the share named in the commit record. A restored share is encrypted again, so its
+ * envelope differs, but its header, with the hash of the salted share, equals the staged one.
  */
 export function isShareInCommitRecord(
   wallet: Wallet,
@@ -127,7 +130,7 @@ export function isShareInCommitRecord(
   return isDeepStrictEqual(findCommittedShareHeader(wallet, epoch, envelope.node), header);
 }
 
-/** The header that a node staged for a committed epoch, if the staged shares of all nodes match the commit record. */
+/** Returns the header that a node staged for a committed epoch, if all nodes' staged shares match the commit record. */
 export function findCommittedShareHeader(
   wallet: Wallet,
   epoch: ShareEpochState,
@@ -144,7 +147,10 @@ export function findCommittedShareHeader(
   }
 }
 
-/** The node's envelope of an epoch. @throws QuorateError `statement-invalid` when another key signed it. */
+/**
+ * Returns the node's envelope of an epoch.
+ * @throws QuorateError `statement-invalid` if another key signed it.
+ */
 export async function readEncryptedNodeShare(
   wallet: Wallet,
   node: MpcNode,
@@ -160,19 +166,21 @@ export async function readEncryptedNodeShare(
   });
 }
 
-/** The epochs for which the node has a key or an envelope, oldest first. */
+/** Returns the epochs for which the node has a key or an envelope, oldest first. */
 export async function listStoredShareVersions(node: MpcNode): Promise<readonly number[]> {
   const stored = (await node.store.headers()).map(({ epoch }) => epoch);
   return [...new Set([...(await node.keys.epochs()), ...stored])].sort((a, b) => a - b);
 }
 
-/** The key goes first: if the process is killed in between, the envelope that is left cannot be decrypted. */
+/** Destroys the key before the envelope, so that an interruption leaves only an envelope that cannot be decrypted. */
 export async function destroyShareVersion(node: MpcNode, epoch: number): Promise<void> {
   await node.keys.destroy(epoch);
   await node.store.dropEnvelope(epoch);
 }
 
-/** The node's state must know the epoch already, so that an older one is refused from then on. */
+/**
+ * Publishes this node's acknowledgement. The epoch must already be in its local state, so that older ones are rejected.
+ */
 export async function publishShareAcknowledgement(
   wallet: Wallet,
   node: MpcNode,
@@ -189,7 +197,10 @@ export async function publishShareAcknowledgement(
   );
 }
 
-/** Reports a lost or a restored share to the other nodes. @returns false when they know that already. */
+/**
+ * Reports a lost or restored share to the other nodes.
+ * @returns false if that is already reported.
+ */
 export async function reportShareLostOrRestored(
   wallet: Wallet,
   node: MpcNode,
@@ -211,7 +222,7 @@ export async function reportShareLostOrRestored(
   return true;
 }
 
-/** Names only the ways that can work for this wallet. */
+/** Returns a hint with only the recovery options that can work for this wallet. */
 async function recoveryHint(
   wallet: Wallet,
   node: MpcNode,
@@ -222,7 +233,7 @@ async function recoveryHint(
   const ways = [
     ...(wallet.backups?.has(node.name) === true
       ? [
-          "Restore the node's backup of this key share version (epoch) with quorate shares restore, or else an earlier one with --go-back.",
+          "Restore the node's backup of this epoch (version of the key shares) with quorate shares restore. If there is only an older backup, add --go-back.",
         ]
       : []),
     ...((await node.keys.epochs()).includes(previous)
@@ -234,7 +245,7 @@ async function recoveryHint(
   ];
   const copy = inStore
     ? 'Recover the share from a cluster snapshot taken after the last refresh, or with kv undelete if it was deleted.'
-    : "Check --home: only the node's folder or HSM has this key.";
+    : "Check --home: the key that decrypts this share exists only in the MPC node's folder or HSM.";
   const final =
     'This wallet needs all its nodes: without this share or a backup of it, the key is lost. Delete nothing.';
   return [copy, ...(ways.length === 0 ? [final] : ways)].join(' ');

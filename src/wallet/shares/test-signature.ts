@@ -20,7 +20,7 @@ const verifyEcdsa: Verify = (signature, message, key) => {
 };
 
 const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
-  // The strict rules of RFC 8032 refuse keys of small order, for which anybody can sign.
+  // The strict rules of RFC 8032 reject small-order keys, for which signatures can be forged.
   ['ed25519', (signature, message, key) => ed25519.verify(signature, message, key, { zip215: false })],
   ['ecdsa', verifyEcdsa],
   [
@@ -29,13 +29,13 @@ const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
   ],
 ];
 
-/** The algorithm under which `signature` is valid for the message and the public key, all in hexadecimal. */
+/** Returns the algorithm under which `signature` is valid for the message and public key, all in hexadecimal. */
 export function findValidSignatureAlgorithm(signature: string, message: string, key: string): Algorithm | undefined {
   const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
   return ALGORITHMS.find(([, verify]) => tryVerify(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
 }
 
-/** The library throws for a signature or key of another algorithm's length. */
+/** Returns false if `verify` throws, as the library does for a signature or key of another algorithm's length. */
 function tryVerify(verify: () => boolean): boolean {
   try {
     return verify();

@@ -22,15 +22,15 @@ import { findKvStoreAnomalies, selectEpochStatementsToCopy } from './copy-epoch-
 import { listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
-/** What one store holds; each part the fault where it could not be read. */
+/** The contents of one KV store. A field holds the error if it could not be read. */
 export interface MpcNodeKvStoreContents {
   readonly node: string;
   readonly statements: readonly PublishedEpochStatement[] | QuorateError;
-  /** An operator may not read them, and need not. */
+  /** Operators usually cannot read these, and do not need to. */
   readonly envelopes: readonly SignedNodeStatement[] | QuorateError;
 }
 
-/** One thing that was looked at. `open` is no fault: it is not there yet, could not be seen, or nobody can check it. */
+/** The result of one check. `open` is not an error: the item is pending, unreadable or cannot be verified. */
 export interface WalletFinding {
   readonly verdict: 'good' | 'open' | 'wrong' | 'unreachable';
   readonly node?: string;
@@ -39,14 +39,17 @@ export interface WalletFinding {
 }
 
 /**
- * Whether the public commitment of an epoch is sound. @returns the wallet's public key where it is known, and whether
- * anybody checked. @throws QuorateError `commitment-mismatch`.
+ * Verifies an epoch's public commitment.
+ * @returns the wallet's public key, if known, and which program checked it.
+ * @throws QuorateError `commitment-mismatch`.
  */
 export type CommitmentChecker = (
   headers: readonly ShareHeader[],
 ) => Promise<{ readonly publicKey?: string; readonly by: 'quorate' | 'verifier' | 'nobody' }>;
 
-/** Looks at everything that all stores hold, without decrypting anything. Nothing that is wrong ends it early. */
+/**
+ * Checks the contents of all KV stores without decrypting, and collects all problems instead of stopping at the first.
+ */
 export async function verifyWallet(
   wallet: Wallet,
   stores: readonly MpcNodeKvStoreContents[],
@@ -56,7 +59,7 @@ export async function verifyWallet(
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
   for (const { node, statements } of stores) {
     if (statements instanceof QuorateError) {
-      // What is there and is no list of statements is worse than a server that is away.
+      // Corrupt data is a failed check, unlike an unreachable server.
       const verdict = statements.code === 'statement-invalid' ? 'wrong' : 'unreachable';
       findings.push({ verdict, node, text: `cannot read its KV store: ${statements.message}` });
     } else lists.set(node, statements);
@@ -81,7 +84,7 @@ export async function verifyWallet(
       findings.push({
         verdict: 'wrong',
         epoch: epoch.epoch,
-        text: 'its public key does not match the one in quorate.yaml',
+        text: "the shares' public key does not match the one in quorate.yaml",
       });
     }
   }
@@ -106,7 +109,7 @@ export async function verifyWallet(
   return findings;
 }
 
-/** The committed epoch, what is on its way to be next, and the one before while it is not given up by all. */
+/** Returns the committed epoch, later epochs in progress, and the previous epoch until a node has retired it. */
 function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareEpochState[] {
   const current = epochs.get(committed);
   const before = current?.previous ?? 0;
@@ -132,19 +135,19 @@ function storeFindings(
         {
           verdict: 'wrong',
           node,
-          text: `${formatCount(rejected, 'key share statement', 'key share statements')} in its KV store with an invalid signature or content`,
+          text: `its KV store has ${formatCount(rejected, 'signed statement', 'signed statements')} with an invalid signature or content`,
         },
       ];
     }
     if (lacks > 0) {
-      const text = `its KV store lacks ${formatCount(lacks, 'signed key share statement', 'signed key share statements')}: run quorate shares refresh to copy them`;
+      const text = `its KV store lacks ${formatCount(lacks, 'signed statement', 'signed statements')} (progress reports): run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `${formatCount(list.length, 'key share statement', 'key share statements')}, all signed by nodes of the wallet`,
+        text: `its KV store has ${formatCount(list.length, 'statement', 'statements')} (progress reports), all signed by nodes of the wallet`,
       },
     ];
   });
@@ -152,7 +155,7 @@ function storeFindings(
 
 function contradictions({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
   const text =
-    'it signed two contradictory statements: its signing key may be stolen, or its state file or KV store was rolled back';
+    'this node signed two conflicting progress reports: its signing key may be stolen, or its state file or KV store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
@@ -166,19 +169,22 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: ShareEpochState
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
     const agreed = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
-    if (unstaged !== '') tell('open', `no new share is staged by ${unstaged}`);
-    else if (agreed !== undefined) tell('open', `staged by all nodes; not signed by ${unsigned}`);
+    if (unstaged !== '') tell('open', `no new share has been stored by ${unstaged}`);
+    else if (agreed !== undefined) tell('open', `all nodes have stored new shares; not yet approved by ${unsigned}`);
     return findings;
   }
   const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
   const restated = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
   if (restated === undefined) {
-    // Without all of them in the stores nobody can see that the record is of one set.
+    // Without all staged statements, the record's shares cannot be verified to belong together.
     if (findings.length === 0)
-      tell('wrong', `the epoch is committed, but the shares staged by ${without(epoch.staged)} are missing`);
+      tell(
+        'wrong',
+        `all nodes approved these shares, but the signed statements that describe the shares of ${without(epoch.staged)} are missing`,
+      );
   } else if (JSON.stringify(restated) === JSON.stringify(named))
-    tell('good', 'committed: all nodes signed the commit record for the staged shares');
-  else tell('wrong', 'its commit record does not match the staged shares');
+    tell('good', 'committed: all nodes signed their approval of these shares');
+  else tell('wrong', 'the shares that the nodes approved differ from the shares that they announced');
   const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name) });
   if (epoch.epoch === view.committed) {
     tell(
@@ -201,8 +207,8 @@ async function publicFinding(
     const { publicKey, by } = await checkPublic(headers);
     const text =
       by === 'nobody'
-        ? `its public commitment was not checked: quorate cannot verify ${first.scheme}, and no verifier ran on this machine`
-        : `its public commitment is valid (${first.scheme}${by === 'verifier' ? ', checked by the verifier' : ''})`;
+        ? `the shares' public commitment was not checked: quorate cannot verify ${first.scheme}, and no verifier program ran on this machine`
+        : `the shares' public commitment is valid (${first.scheme}${by === 'verifier' ? ', checked by the verifier program' : ''})`;
     findings.push({ verdict: by === 'nobody' ? 'open' : 'good', epoch, text });
     return publicKey;
   } catch (error) {
@@ -252,18 +258,22 @@ function envelopeFindings(
             verdict: 'good',
             node,
             epoch,
-            text: 'its encrypted share was restored from a backup, and matches the staged header',
+            text: 'its encrypted share was restored from a backup, and matches the share announced to the other nodes',
           },
         ];
       }
-      return [{ verdict: 'wrong', node, epoch, text: 'its stored share differs from the share that it staged' }];
+      return [
+        { verdict: 'wrong', node, epoch, text: 'its stored share differs from the share announced to the other nodes' },
+      ];
     }
-    return [{ verdict: 'good', node, epoch, text: 'its encrypted share matches the share that it staged' }];
+    return [
+      { verdict: 'good', node, epoch, text: 'its encrypted share matches the share announced to the other nodes' },
+    ];
   });
   return [...unreadable, ...found];
 }
 
-/** A missing backup is part of the advice. */
+/** Returns the findings for reported backups. Missing backups are covered by the status warnings. */
 function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return [];
@@ -272,7 +282,7 @@ function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
     .filter((node) => !missing.includes(node))
     .map((node) => {
       const copies = Math.max(...listCurrentBackups(wallet, current, node).map((one) => one.copies.length));
-      const text = `it reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
+      const text = `this node reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
       return { verdict: 'good', node, epoch: current.epoch, text };
     });
 }

@@ -4,7 +4,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { hashEpochStatementText } from './envelope.ts';
 import type { Wallet } from './share-version-state.ts';
 
-/** The wallet that quorate.yaml describes, as statements are checked against it. */
+/** Builds the wallet against which statements are verified from its section of quorate.yaml. */
 export function buildWalletFromConfig(name: string, config: WalletConfig): Wallet {
   const nodes = Object.entries(config.nodes);
   const given =
@@ -24,7 +24,7 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
   };
 }
 
-/** The hash by which statements name a backup's threshold and custodians. */
+/** Returns the hash by which statements refer to a backup's threshold and custodians. */
 export function hashBackupCustodianList({ threshold, custodians }: WalletBackupConfig): string {
   const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
   return hashEpochStatementText(JSON.stringify([threshold, people]));

@@ -6,7 +6,7 @@ import { parseNodeStatement } from './signed-node-statement.ts';
 
 type PublicHeader = Omit<ShareHeader, 'hash'>;
 
-/** Whether two public keys in hexadecimal are the same; SEC 1 has a compressed and an uncompressed form. */
+/** Compares two hexadecimal public keys, treating the compressed and uncompressed SEC 1 forms as equal. */
 export function isSamePublicKey(one: string, other: string): boolean {
   return compress(one) === compress(other);
 }
@@ -17,9 +17,9 @@ function compress(key: string): string {
 }
 
 /**
- * Refuses shares of another key than the pinned one and the committed epoch's. The scheme and the first point of the
- * commitment are compared: docs/format-wallet.md says that this is the wallet's public key in every scheme.
- * @throws QuorateError `commitment-mismatch`; `epoch-conflict` when the store lacks the committed epoch's staged shares.
+ * Rejects shares whose key differs from the pinned key or from the committed epoch's. Compares the scheme and the
+ * commitment's first point, which docs/format-wallet.md defines as the wallet's public key in every scheme.
+ * @throws QuorateError `commitment-mismatch`; `epoch-conflict` if the store lacks the committed epoch's staged shares.
  */
 export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
@@ -29,14 +29,17 @@ export async function assertSameWalletKey(wallet: Wallet, view: WalletState, nex
       `the public key of key share epoch ${next.epoch} does not match the one in quorate.yaml`,
     );
   }
-  // After an epoch without a known key, one with a wrong key can be committed. The way back must stay open then.
+  // After an epoch with no known key, one with a wrong key can be committed. Reverting must remain possible.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
   if (next.previous === 0 || isWayBack) return;
   for (const header of previousHeaders(wallet, view, next)) {
     const old = header.scheme === next.scheme ? await findKey(header) : undefined;
     if (header.scheme === next.scheme && (old === undefined || isSamePublicKey(old, key ?? ''))) continue;
     const what = header.scheme === next.scheme ? 'public key' : 'scheme';
-    throw keyMismatchError(wallet, `key share epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
+    throw keyMismatchError(
+      wallet,
+      `the new key shares (epoch ${next.epoch}) have a different ${what} from the current ones (epoch ${next.previous})`,
+    );
   }
 }
 
@@ -48,12 +51,12 @@ function previousHeaders(wallet: Wallet, view: WalletState, next: PublicHeader):
     const staged = before?.staged.get(node);
     return staged?.envelope === envelope ? [staged.header] : [];
   });
-  // Another node's statement may be a lie.
+  // Prefer this node's own statement: another node's may be false.
   const own = all.filter(({ node }) => node === next.node);
   if (all.length > 0) return own.length > 0 ? own : all;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: the KV store lacks the staged shares of epoch ${next.previous}, so its public key is unknown`,
+    `${wallet.name}: the KV store lacks the public data of the current key shares (epoch ${next.previous}), so their public key is unknown`,
     { hint: "Run quorate shares refresh to copy the missing data from the other nodes' KV stores." },
   );
 }

@@ -14,7 +14,7 @@ import {
   type NodeTrustRoots,
 } from './root-certificate.ts';
 
-/** What the node's program reads, in a folder of its own. Each file is replaced in one step, and is whole by itself. */
+/** The files that the node's program reads, in a dedicated folder. Each is self-contained and replaced atomically. */
 export const NODE_TLS_FILES = {
   /** The private key, then its certificate. */
   node: 'node.pem',
@@ -24,10 +24,13 @@ export const NODE_TLS_FILES = {
 
 const HOUR_MS = 60 * 60 * 1000;
 const CERTIFICATE_LIFETIME_MS = 24 * HOUR_MS;
-/** The timer renews every six hours: less than this is left only where it does not run. */
+/** The timer renews every six hours, so less validity remains only if renewal is not working. */
 const MIN_REMAINING_VALIDITY_MS = 12 * HOUR_MS;
 
-/** Writes a new key and certificate of a node, and whom it trusts. @returns until when the certificate is valid. */
+/**
+ * Writes a node's new key and certificate, and its trusted roots.
+ * @returns the certificate's expiry.
+ */
 export async function writeNodeTlsFiles(
   folder: string,
   wallet: string,
@@ -37,7 +40,7 @@ export async function writeNodeTlsFiles(
   const { pem, expires } = await issueNodeCertificate(wallet, own, signer);
   try {
     await ensurePrivateFolder(folder);
-    // First whom it trusts: a node that has a new peer must know it when it starts.
+    // Write the trusted roots first, so that a node that starts now knows any new peer.
     await replaceFile(join(folder, NODE_TLS_FILES.peers), bundle(peers));
     await pem.expose((bytes) => replaceFile(join(folder, NODE_TLS_FILES.node), bytes));
     return expires;
@@ -46,7 +49,7 @@ export async function writeNodeTlsFiles(
   }
 }
 
-/** For a program that takes no files: a new `{"node", "peers"}`, with what would be in them. The caller wipes it. */
+/** Issues a new certificate, and returns the files' contents as JSON: `{"node", "peers"}`. The caller wipes it. */
 export async function issueNodeTlsJson(
   wallet: string,
   { own, peers }: NodeTrustRoots,
@@ -100,8 +103,8 @@ async function issueNodeCertificate(
 }
 
 /**
- * What is wrong with the files of a node: nothing where they are good for some hours.
- * @throws QuorateError as files do, but for those that are missing.
+ * Returns the problems with a node's TLS files, including a certificate that expires within 12 hours.
+ * @throws QuorateError file errors, except for missing files.
  */
 export async function checkNodeTlsFiles(
   folder: string,

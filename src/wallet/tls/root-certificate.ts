@@ -12,27 +12,26 @@ import type { Wallet } from '../shares/share-version-state.ts';
 import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
 
 /*
- * Each node is an authority of its own, for its own names alone: its root certificate is signed by the signing key that
- * quorate.yaml pins, which nobody else has. A stolen key vouches for its node only, and there is no authority that could
- * vouch for all.
+ * Each node is a separate CA, constrained to its host names. Its root certificate is signed with the node's signing key,
+ * which quorate.yaml pins. A stolen key can impersonate only that node, and no CA can issue certificates for all nodes.
  */
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const ROOT_LIFETIME_MS = 3650 * DAY_MS;
-/** Clocks of machines differ. */
+/** Allows for clock skew between machines. */
 export const CERTIFICATE_BACKDATE_MS = 60 * 60 * 1000;
 
-/** A node's root certificate that was checked: whoever trusts it trusts the node's signing key, for `names`. */
+/** A node's verified root certificate. Trusting it means trusting the node's signing key for `names`. */
 export interface NodeRootCertificate {
   readonly node: string;
-  /** The first is the node's own; all are host names in lower case. */
+  /** Lower-case host names. The first is the node's default name. */
   readonly names: readonly string[];
   /** PEM. */
   readonly certificate: string;
   readonly expires: Date;
 }
 
-/** What a node is called wherever it runs. */
+/** Returns a node's default host name, which does not depend on where it runs. */
 export const getNodeHostName = (wallet: string, node: string): string => `${node}.${wallet}.quorate.internal`;
 
 export function isHostName(text: string): boolean {
@@ -41,7 +40,10 @@ export function isHostName(text: string): boolean {
   );
 }
 
-/** The root certificate of a node as quorate.yaml has it: DER in base64. @param more names besides its own. */
+/**
+ * Creates a node's root certificate, as DER in base64 for quorate.yaml.
+ * @param more additional host names.
+ */
 export async function createNodeRootCertificate(
   wallet: string,
   node: string,
@@ -73,7 +75,7 @@ export const formatRootCertificateSubject = (wallet: string, node: string): stri
 type Create = X509Library['X509CertificateGenerator']['create'];
 type Params = Extract<Parameters<Create>[0], { readonly signingKey: unknown }>;
 
-/** A certificate that a node signs, with its key in a file or in an HSM. */
+/** Signs a certificate with the node's signing key, which is in a file or an HSM. */
 export function signCertificateWithNodeKey(
   { X509CertificateGenerator }: X509Library,
   signer: NodeSigner,
@@ -82,7 +84,7 @@ export function signCertificateWithNodeKey(
   const algorithm = signer.key.startsWith('p256:')
     ? { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
     : { name: 'Ed25519' };
-  // Of WebCrypto the library needs the signature alone, and of the key what algorithm it is for.
+  // The library needs only `sign` from WebCrypto, and only the algorithm from the key.
   const sign = (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) => signer.sign(new Uint8Array(bytes));
   const how = { serialNumber: generateSerialNumber(), signingAlgorithm: algorithm, signingKey: { algorithm } };
   const crypto = { subtle: { sign } };
@@ -90,9 +92,11 @@ export function signCertificateWithNodeKey(
 }
 
 /**
- * Reads the root certificate of a node.
- * @param text DER in base64. @param key the node's pinned signing key.
- * @throws QuorateError `signature-invalid` unless that key has signed exactly what `createNodeRootCertificate` makes.
+ * Parses and verifies a node's root certificate.
+ * @param text DER in base64.
+ * @param key the node's pinned signing key.
+ * @throws QuorateError `signature-invalid` unless that key signed it, with the constraints that
+ * `createNodeRootCertificate` sets.
  */
 export async function verifyNodeRootCertificate(
   wallet: string,
@@ -130,16 +134,16 @@ export async function verifyNodeRootCertificate(
   return { node, names, certificate: ensureTrailingNewline(certificate.toString()), expires: certificate.validToDate };
 }
 
-/** The root certificates of a wallet as one of its nodes needs them. */
+/** A node's own root certificate, and those of the other nodes. */
 export interface NodeTrustRoots {
   readonly own: NodeRootCertificate;
   readonly peers: readonly NodeRootCertificate[];
 }
 
 /**
- * Checks the pinned roots of all nodes.
- * @param pinned by node, as quorate.yaml has them.
- * @throws QuorateError `usage` where one is missing; `signature-invalid`; `policy` where two nodes have a name in common.
+ * Verifies the pinned roots of all nodes.
+ * @param pinned the roots from quorate.yaml, by node.
+ * @throws QuorateError `usage` if one is missing; `signature-invalid`; `policy` if two nodes have a name in common.
  */
 export async function loadNodeTrustRoots(
   wallet: Wallet,
@@ -170,7 +174,7 @@ export async function loadNodeTrustRoots(
   return { own, peers: roots.filter((root) => root !== own) };
 }
 
-/** Names that two nodes could both vouch for, by node; a name covers all below it. */
+/** Returns the names that two nodes' roots both cover. A name also covers its subdomains. */
 function sharedNames(roots: readonly NodeRootCertificate[]): readonly string[] {
   const covers = (name: string, other: string): boolean => name === other || other.endsWith(`.${name}`);
   return roots.flatMap(({ node, names }) =>

@@ -32,7 +32,9 @@ import { inlineWalletOptions, resolveNodeWallet } from '../shares/wallet-options
 
 const DEFAULT_WAIT_SECONDS = 300;
 
-/** `quorate node boot WALLET`: waits, logs in, fetches, checks, acknowledges, and hands this node's shares over. */
+/**
+ * `quorate node boot WALLET`: fetches, verifies and acknowledges this node's shares, and passes them to its program.
+ */
 export const command = defineCommand({
   arguments: [
     { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
@@ -55,7 +57,7 @@ export const command = defineCommand({
       value: 'DIR',
       description:
         "first write the node's TLS certificate to this folder; " +
-        'a dash (-) passes it to the program with the shares, as "tls"',
+        'with a dash (-), the program gets the certificate in the "tls" field of its shares JSON instead',
     },
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
     'first-boot': {
@@ -127,8 +129,8 @@ export const command = defineCommand({
 });
 
 /**
- * One attempt after the other with one login, which may be good for one use, and with the same open keys: those in a token may
- * need a PIN that can be read once.
+ * Returns a boot attempt that can be retried. Attempts reuse the login, whose credential may be single-use, and the
+ * open keys, whose HSM PIN may be readable only once.
  */
 function createBootAttempt(
   context: CommandContext,
@@ -159,15 +161,15 @@ function createBootAttempt(
     try {
       boot = await once();
     } catch (error) {
-      // A wrong pin for this node makes its own statements invalid, which looks like a store that was rolled back.
+      // A wrong pinned key invalidates the node's own statements, which looks like a rolled-back store.
       const isUnsigned = isQuorateError(error, 'epoch-stale') || isQuorateError(error, 'epoch-uncommitted');
       const absent = keys?.keys.signer.absent;
       if (isUnsigned && absent !== undefined) throw absent;
       if (isTransientError(error) && node !== undefined) throw error;
-      // Where nobody could log in, one server may be sealed and another not initialised: say what is so everywhere.
+      // Uninitialised servers also report that they are sealed. Check all peers to report the actual state.
       if (isQuorateError(error, 'sealed')) throw (await findUninitialisedError(context, known, values)) ?? error;
       if (!old || !isQuorateError(error, 'denied')) throw error;
-      // The login has expired while the server was away.
+      // The token expired while the server was unreachable.
       node = undefined;
       boot = await once();
     }
@@ -177,8 +179,8 @@ function createBootAttempt(
 }
 
 /**
- * The process stays the same when it becomes the program, and so does the unit's main process; a program that knows
- * nothing of systemd would leave its unit starting for ever.
+ * Notifies systemd that the unit is ready. The program replaces this process as the unit's main process, and one
+ * without systemd support would leave the unit in the starting state forever.
  */
 async function notifySystemdReady(context: CommandContext): Promise<void> {
   const socket = context.env['NOTIFY_SOCKET'];
@@ -193,7 +195,7 @@ async function notifySystemdReady(context: CommandContext): Promise<void> {
   });
 }
 
-/** Such a server says that it is sealed. */
+/** Returns an error if all reachable peers are uninitialised. Such servers report that they are sealed. */
 async function findUninitialisedError(
   context: CommandContext,
   known: WalletWithConfig,
@@ -210,7 +212,7 @@ async function findUninitialisedError(
   });
 }
 
-/** Tries again while the server is sealed, not ready or away, until the deadline. */
+/** Retries until the deadline while the server is sealed, not ready or unreachable. */
 function retryUntilDeadline<T>(context: CommandContext, deadline: number, attempt: () => Promise<T>): Promise<T> {
   return retry(attempt, {
     timeoutMs: deadline - Date.now(),
@@ -227,7 +229,7 @@ function retryUntilDeadline<T>(context: CommandContext, deadline: number, attemp
 function isTransientError(error: unknown): error is QuorateError {
   return (
     isQuorateError(error) &&
-    // A standby that has lost its leader sends elsewhere.
+    // A standby that has lost its active node responds with a redirect.
     ['server-unreachable', 'server-timeout', 'server-redirect', 'sealed', 'not-initialised', 'not-ready'].includes(
       error.code,
     )
@@ -250,13 +252,13 @@ async function readMissingStateOptions(
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {
     throw new QuorateError('file-invalid', `${file} was not written by shares status --export for this wallet`, {
-      hint: 'Run quorate shares status --export again: exports from earlier versions are incomplete.',
+      hint: 'Run quorate shares status --export again: files from older quorate releases are incomplete.',
     });
   }
   return { elsewhere: new Map(Object.entries(result.output.stores)) };
 }
 
-/** Standard output is the program's where there is one. */
+/** Reports the boot. With `exec`, standard output is reserved for the program. */
 function report(
   context: CommandContext,
   exec: boolean,
@@ -272,7 +274,11 @@ function report(
     context.output.result({ wallet, node, epochs, commitment, acknowledged }, () => [line]);
   }
   if (commitment === 'unchecked')
-    context.output.say('the share was not checked against a public commitment: quorate cannot verify its scheme');
+    context.output.say(
+      "the key share was not checked against the other nodes' public data (commitment): quorate cannot verify this secret sharing scheme",
+    );
   if (unacknowledged !== undefined)
-    context.output.warn(`this node has not acknowledged its current key share yet: ${unacknowledged.message}`);
+    context.output.warn(
+      `this MPC node could not yet report to the other nodes that it uses the current key share: ${unacknowledged.message}`,
+    );
 }

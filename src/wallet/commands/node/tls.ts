@@ -17,7 +17,10 @@ import {
   walletOptions,
 } from '../../cli/load-wallet.ts';
 
-/** `quorate node tls WALLET`: certificates with which the nodes of a wallet trust each other, and nobody above them. */
+/**
+ * `quorate node tls WALLET`: manages the certificates with which a wallet's nodes trust each other, without a common
+ * CA.
+ */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
@@ -89,12 +92,13 @@ export const command = defineCommand({
   },
 });
 
-/** In the place of a folder: for programs that are not to have a key in any file system. */
+/** The `--output` value for programs that must not have a key in any file system. */
 const STANDARD_OUTPUT = '-';
 
 /**
- * Checks whom the node is to trust, and gives what makes its certificate once its keys are open. That writes its files, and
- * says until when they are valid; without a folder (`-`) it gives their content as JSON, which the caller wipes.
+ * Verifies the node's trusted roots, and returns a function that issues its certificate once its keys are open. That
+ * function writes the files and returns the expiry. If `folder` is `-`, it returns their content as JSON, which the
+ * caller wipes.
  */
 export async function prepareTlsIssuer(
   context: CommandContext,
@@ -140,14 +144,14 @@ async function createRoot(
   }
 }
 
-/** A root that expires within this time is a finding: all machines need the next one before. */
+/** A root that expires within this time is reported: all machines need its replacement before then. */
 const ROOT_EXPIRY_WARNING_MS = 60 * 24 * 60 * 60 * 1000;
 
 interface TlsFinding {
   readonly node: string;
   readonly names?: readonly string[];
   readonly expires?: string;
-  /** What is wrong; undefined where nothing is. */
+  /** The problem, if there is one. */
   readonly fault?: string;
 }
 
@@ -177,7 +181,7 @@ async function checkAll(
 }
 
 async function checkTlsRoot(wallet: string, node: string, key: string, text: string | undefined): Promise<TlsFinding> {
-  if (text === undefined) return { node, fault: 'has no tls-root in quorate.yaml' };
+  if (text === undefined) return { node, fault: 'has no TLS root certificate (tls-root) in quorate.yaml' };
   const { verifyNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   try {
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
@@ -195,7 +199,7 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
   }
 }
 
-/** What the nodes' names are to each other, and on a node what its program reads. */
+/** Checks that the nodes' host names do not overlap and, if `output` is given, this node's certificate files. */
 async function checkTlsFiles(
   context: CommandContext,
   known: WalletWithConfig,

@@ -16,7 +16,7 @@ import {
 } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
 
-/** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */
+/** `quorate shares backup WALLET`: writes missing copies of this node's share backup, and reads every copy back. */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {

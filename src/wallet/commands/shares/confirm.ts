@@ -24,21 +24,26 @@ const options = {
   'signature': {
     value: 'HEX',
     description:
-      'test signature (Ed25519, ECDSA or BIP 340) of the challenge that quorate node boot passes to the MPC program',
+      'signature (Ed25519, ECDSA or BIP 340) that proves the new key shares work. The MPC program must sign the "challenge" value that it gets from quorate node boot',
   },
   'without-evidence': {
-    description: 'retire the old key shares without a test signature; requires --epoch, --as and --reason',
+    description:
+      'confirm the new key shares without proof that they can sign, so that the old ones are destroyed; requires --epoch, --as and --reason',
   },
   'epoch': { value: 'N', description: 'key share version (epoch) to confirm; must be the current one' },
-  'as': { value: 'NAME', description: "with --without-evidence: your name, recorded in every node's KV store" },
+  'as': {
+    value: 'NAME',
+    description: "with --without-evidence (no test signature): your name, recorded in every MPC node's KV store",
+  },
   'reason': {
     value: 'TEXT',
-    description: "with --without-evidence: why you confirm, recorded in every node's KV store",
+    description:
+      "with --without-evidence: why you accept the new key shares without a test signature, recorded in every MPC node's KV store",
   },
   ...waitForRefreshOption,
 } as const;
 
-/** `quorate shares confirm WALLET`: brings the evidence without which a node never destroys an earlier epoch. */
+/** `quorate shares confirm WALLET`: submits the evidence that a node requires before it destroys earlier epochs. */
 export const command = defineCommand({
   arguments: [walletArgument],
   options,
@@ -54,7 +59,7 @@ export const command = defineCommand({
     {
       command:
         'quorate shares confirm treasury --node north --epoch 2 --without-evidence --as Ann --reason "signed a BLS test"',
-      text: 'on every node: confirm new key shares whose signature type quorate cannot verify',
+      text: 'on every MPC node: accept the new key shares manually, if quorate cannot verify the signature algorithm',
     },
   ],
   async run(context, values, [name = '']) {
@@ -69,7 +74,7 @@ export const command = defineCommand({
     const how =
       evidence.type === 'signature'
         ? `the ${evidence.algorithm} signature is valid`
-        : 'by manual decision, without a test signature';
+        : 'accepted manually, without a test signature';
     const progress = await runShareRefreshUntilDone(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
@@ -89,7 +94,11 @@ function readOffered(values: OptionValues<typeof options>): TestSignatureOrManua
       hint: 'If the new key shares cannot sign, revert on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
     });
   }
-  if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence cannot be combined');
+  if (signature !== undefined)
+    throw new QuorateError(
+      'usage',
+      '--signature cannot be combined with --without-evidence, which confirms without a signature',
+    );
   const decision = { type: 'decision', by: by?.trim(), reason: reason?.trim(), time: new Date().toISOString() };
   if (
     values.epoch === undefined ||
@@ -107,13 +116,13 @@ function readOffered(values: OptionValues<typeof options>): TestSignatureOrManua
   return decision;
 }
 
-/** The challenge is not printed: only a program that has the new share from a boot is to see it. */
+/** Shows the confirmation state, but not the challenge: only a program that booted with the new share may see it. */
 async function showState(context: CommandContext, wallet: Wallet, node: MpcNode): Promise<undefined> {
   const { current } = await readCommittedEpoch(wallet, node);
   const confirmed = current.confirmed.has(node.name);
   const next =
-    'Start every node\'s program with quorate node boot. Have the programs sign the "challenge" they receive, with the ' +
-    'share that comes with it, and pass the signature to --signature.';
+    'Start every node\'s program with quorate node boot, which gives it the new key share and a "challenge" value. ' +
+    'Have the programs sign the challenge with the new shares, and pass the signature to --signature.';
   context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, confirmed }, () => [
     `${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'} epoch ${current.epoch}`,
     ...(confirmed ? [] : wrapLines(next)),

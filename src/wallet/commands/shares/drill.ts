@@ -18,12 +18,13 @@ import { buildWalletFromConfig } from '../../shares/wallet-from-config.ts';
 
 const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 
-/** `quorate shares drill BACKUP`: a custodian proves alone that they can read their piece. Nothing is put together. */
+/** `quorate shares drill BACKUP`: tests that one custodian can decrypt their piece. The pieces are never combined. */
 export const command = defineCommand({
   arguments: [
     {
       name: 'BACKUP',
-      description: 'backup folder; a custodian needs only its manifest and their own passphrase piece',
+      description:
+        "backup folder; a custodian needs only the manifest and the file with their piece of the backup's passphrase",
     },
   ],
   options: {
@@ -104,7 +105,7 @@ async function drill(
     key && (await recordBackupDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
   const { wallet, node, epoch } = signed.manifest.header;
   context.output.result({ wallet, node, epoch, custodian: custodian.name, file: file ?? null }, () => [
-    `${custodian.name} can decrypt their piece of ${node}'s backup, epoch ${epoch}`,
+    `${custodian.name} can decrypt their piece of ${node}'s backup passphrase (epoch ${epoch})`,
     ...(file === undefined
       ? ['The backup drill was not recorded. Use --key to sign and record it.']
       : [

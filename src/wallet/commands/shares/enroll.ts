@@ -16,7 +16,7 @@ import {
 } from '../../cli/hsm-token.ts';
 import { resolveMpcNodeHomeFolder, nodeOptions } from '../../cli/load-wallet.ts';
 
-/** `quorate shares enroll WALLET`: the node's signing key, in a file or a token, and what to pin. */
+/** `quorate shares enroll WALLET`: creates the node's signing key, in a file or an HSM, and prints the key to pin. */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'the wallet that this MPC node will join' }],
   options: { home: nodeOptions.home, ...hsmTokenOptions, ...hsmPinOptions },
@@ -38,19 +38,19 @@ export const command = defineCommand({
     await ensurePrivateFolder(home);
     const { signer, made, where, used } = await enroll(context, home, wallet, values);
     const state = openNodeStateFile(home, wallet);
-    // With keys of earlier epochs and no state it cannot be known what this node has seen: boot says what to do.
+    // If epoch keys exist without a state file, the node's history is unknown. `node boot` explains how to recover.
     if (!used && (await state.read()) === undefined) await state.write({ committed: 0 });
     context.output.result({ wallet, home, signingKey: signer.key, made }, () => [
       made ? `created a signing key in ${where}` : `${where} already has a signing key`,
-      'If it replaces a lost key, pin it with quorate shares replace-key. For a new',
-      'wallet, add it to this node in quorate.yaml, on every machine of the wallet:',
+      'If this key replaces a lost one, run quorate shares replace-key. For a new',
+      "wallet, add this line to the node's entry in quorate.yaml, on every machine:",
       `signing-key: ${signer.key}`,
     ]);
     return undefined;
   },
 });
 
-/** In a token where one is named, now or before. */
+/** Ensures that the signing key exists: in an HSM token if one is given or was recorded earlier, or else in a file. */
 async function enroll(
   context: CommandContext,
   home: string,

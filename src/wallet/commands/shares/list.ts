@@ -17,7 +17,7 @@ import {
   walletOptions,
 } from '../../cli/load-wallet.ts';
 
-/** How many wallets are read together: so that no server is flooded. */
+/** Limits concurrent reads, to avoid overloading a server. */
 const MAX_CONCURRENT_WALLETS = 16;
 
 interface WalletSummary {
@@ -28,12 +28,12 @@ interface WalletSummary {
   readonly next?: number;
   readonly settled: boolean;
   readonly advice: readonly WalletStatusWarning['code'][];
-  /** Nodes whose store was not reached. */
+  /** Nodes whose KV store could not be read. */
   readonly away: readonly string[];
   readonly sharedRoot: NodesSharingClusters;
 }
 
-/** `quorate shares list`: the wallets of quorate.yaml, and the epoch of each. */
+/** `quorate shares list`: lists the wallets in quorate.yaml, with the epoch of each. */
 export const command = defineCommand({
   options: walletOptions,
   examples: [
@@ -63,7 +63,7 @@ export const command = defineCommand({
       );
       const { threshold, nodes } = known.wallet;
       away.push(...faults.values());
-      reasons.push(...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s store: ${message}`));
+      reasons.push(...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s KV store: ${message}`));
       const which = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
       const where = {
         committed,
@@ -96,11 +96,11 @@ function row(line: WalletSummary): string[] {
 const ADVICE_LABELS: Readonly<Record<WalletStatusWarning['code'], string>> = {
   'share-lost': 'a share is lost',
   'backup-missing': 'a backup is missing',
-  'epoch-kept': 'an earlier epoch is not retired',
-  'store-rolled-back': 'a store was rolled back',
-  'unknown-signer': 'a signing key does not match',
-  'attempts-differ': 'the nodes staged different refresh attempts',
-  'no-evidence': 'confirmed without evidence',
+  'epoch-kept': 'old key shares are not destroyed yet',
+  'store-rolled-back': 'a KV store was rolled back',
+  'unknown-signer': 'a signing key differs from quorate.yaml',
+  'attempts-differ': 'the nodes stored shares from different refreshes',
+  'no-evidence': 'confirmed without a test signature',
 };
 
 function describeWalletState({ away, next, settled, committed, advice }: WalletSummary): string {
@@ -111,6 +111,6 @@ function describeWalletState({ away, next, settled, committed, advice }: WalletS
         ? advice.map((code) => ADVICE_LABELS[code]).join('; ') || 'all nodes agree'
         : committed === 0
           ? 'no epoch is committed'
-          : 'not all nodes use the committed epoch yet';
+          : 'not all nodes use the current key shares yet';
   return away.length === 0 ? state : `${state}; not read: ${away.join(', ')}`;
 }

@@ -14,13 +14,13 @@ import {
 
 interface Stores {
   readonly reached: readonly MpcNodeKvStoreConnection[];
-  /** Nodes that share a cluster, by quorate.yaml and by what the clusters say of themselves. */
+  /** Nodes that share a cluster, according to quorate.yaml and the IDs that the clusters report. */
   readonly shared: NodesSharingClusters;
 }
 
 /**
- * All nodes' stores as an operator reaches them; those that cannot be reached carry their fault.
- * @throws QuorateError `policy` when nodes turn out to share a cluster, and nobody accepts that.
+ * Connects to all nodes' KV stores as an operator. A failed connection has its error in `fault`.
+ * @throws QuorateError `policy` if nodes share a cluster without `accept-shared-root`.
  */
 export async function connectToNodeKvStores(
   context: CommandContext,
@@ -47,8 +47,8 @@ export async function connectToNodeKvStores(
 }
 
 /**
- * How a command ends that has asked all stores. One sealed store among others that cannot be reached is not what stands
- * in the way.
+ * Returns the exit status for the errors from all KV stores. It is "sealed" only if every failing store is sealed, as
+ * unsealing would not be enough otherwise.
  */
 export function getExitStatusForKvStoreErrors(faults: readonly Error[]): ExitStatus {
   if (faults.length === 0) return EXIT.done;
@@ -56,16 +56,16 @@ export function getExitStatusForKvStoreErrors(faults: readonly Error[]): ExitSta
 }
 
 /**
- * Logs an operator in where a node's shares are: once at each cluster, however many nodes of however many wallets keep
- * their shares there. What went wrong at a cluster once is thrown again, not tried again.
- * @throws QuorateError `usage` (no such node), `cluster-mismatch`, and as logins do.
+ * Returns an operator's session for a node's KV store. Logs in once per cluster, for all nodes and wallets. A failed
+ * login is rethrown, not retried.
+ * @throws QuorateError `usage` (no such node), `cluster-mismatch`, and login errors.
  */
 type OperatorSessionCache = (known: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
 
 export interface OperatorVaultSession {
-  /** In the node's namespace. */
+  /** The session, in the node's namespace. */
   readonly session: PeerSession;
-  /** What the cluster calls itself. */
+  /** The ID that the cluster reports. */
   readonly clusterId: string | undefined;
 }
 

@@ -41,7 +41,8 @@ const options = {
   'commitment': {
     value: 'HEX',
     repeat: true,
-    description: "a point of the public commitment; repeat for each, starting with the wallet's public key",
+    description:
+      "a curve point of the commitment (the public values that verify the shares); repeat for each point, starting with the wallet's public key",
   },
   'run': {
     value: 'RUN',
@@ -71,7 +72,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    // A pipe can be read only once, so everything that can be refused without the share is refused first.
+    // A pipe can be read only once, so run every check that does not need the share first.
     const known = await resolveNodeWallet(context, name, values);
     const described = parseShareMetadata(values);
     parseWaitDeadline(values.wait);
@@ -85,8 +86,8 @@ export const command = defineCommand({
         commitment === 'checked'
           ? 'it matches its commitment'
           : known.wallet.verifier?.readsShare === true
-            ? 'the verifier program accepts it'
-            : 'its content was not verified';
+            ? 'the verifier program accepts the share'
+            : "the share's content was not verified";
       return await reportStagedShare(context, known, node, {
         epoch,
         wait: values.wait,
@@ -136,7 +137,7 @@ async function readNewShare(context: CommandContext, values: Values, described: 
   }
 }
 
-/** Options fill in the values that a document lacks, and never overrule it. */
+/** Fills in the values that the document lacks from the options. Conflicting values are an error. */
 function merge(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
   const either = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];

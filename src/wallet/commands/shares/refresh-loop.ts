@@ -21,12 +21,12 @@ import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 export const INITIAL_POLL_INTERVAL_MS = 250;
 const MAX_POLL_INTERVAL_MS = 2000;
 const NEW_SNAPSHOT_WARNING =
-  'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
+  'the key shares in older snapshots of this cluster can no longer be decrypted: take a new snapshot, and destroy the old ones';
 
 export const waitForRefreshOption = {
   wait: {
     value: 'SECONDS',
-    description: "then keep running this node's share refresh steps until they finish, for at most this long",
+    description: "wait up to this long for the other MPC nodes, and run this node's remaining share refresh steps",
   },
 } as const;
 
@@ -34,18 +34,18 @@ export function parseWaitDeadline(wait: string | undefined): number {
   return Date.now() + 1000 * (wait === undefined ? 0 : parseIntegerOption(wait, '--wait', 0));
 }
 
-/** The steps that a node took, in words, and the statements that it still waits for. */
+/** Descriptions of the steps that a node took, and the phase that it still waits for. */
 export interface RefreshProgress {
   readonly did: readonly string[];
   readonly waitsFor: PendingShareRefreshPhase | undefined;
-  /** The matters that are left for a person. */
+  /** Problems that need an operator's attention. */
   readonly warnings: readonly string[];
 }
 
 /**
- * Takes the node's steps, and waits for the other nodes until the deadline.
+ * Runs the node's refresh steps, waiting for the other nodes until the deadline.
  * @param staged the epoch that this command has staged.
- * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
+ * @throws QuorateError `epoch-conflict` if that epoch was abandoned; `share-undecryptable`; as `runNextRefreshStep`.
  */
 export async function runShareRefreshUntilDone(
   context: CommandContext,
@@ -74,7 +74,7 @@ export async function runShareRefreshUntilDone(
   return { did, waitsFor, warnings: await collectRefreshWarnings(wallet, node, { did, waitsFor }, staged) };
 }
 
-/** A node with nothing else to do reads its backup again, and rewrites the copies that are gone. */
+/** Verifies an idle node's backup again, and rewrites missing copies. */
 async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
   const { backUp } = node;
   if (backUp === undefined) return;
@@ -86,7 +86,7 @@ async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
   });
 }
 
-/** @returns the warnings. */
+/** Returns the warnings to show after the steps. Throws if `staged` was abandoned, or for a lost share. */
 async function collectRefreshWarnings(
   wallet: Wallet,
   node: MpcNode,
@@ -103,7 +103,7 @@ async function collectRefreshWarnings(
   ) {
     throw new QuorateError(
       'epoch-conflict',
-      `${wallet.name}: the refresh to epoch ${staged} was abandoned, and its shares are not used`,
+      `${wallet.name}: the new key shares (epoch ${staged}) will not be used, because their share refresh was abandoned`,
       {
         hint: 'Run the MPC protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
       },
@@ -113,7 +113,7 @@ async function collectRefreshWarnings(
   const loss = current && !isOpen ? await findShareLossError(wallet, node, current) : undefined;
   // With a spare node, reporting the loss is a regular step towards the next epoch.
   if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
-  // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
+  // Once this node has retired the earlier epoch, the other nodes' retirements need no warning: they will follow.
   const keeps = current !== undefined && listNodesKeepingPreviousShare(wallet, view, current).includes(node.name);
   const shown = {
     'epoch-kept': keeps && waitsFor === undefined,
@@ -152,8 +152,8 @@ function describeWait(waitsFor: PendingShareRefreshPhase): string {
 }
 
 /**
- * The node, and whether its store has other statements than at its last step. Only then is there another step to take, and
- * a step reads the encrypted shares too.
+ * Wraps the node, and returns `changed`, which reports whether its statements have changed since they were last read.
+ * Only then can there be another step. Polling this is cheaper than a step, which also reads the encrypted shares.
  */
 export function watchKvStoreChanges({ store, ...node }: MpcNode): {
   readonly node: MpcNode;
@@ -168,8 +168,8 @@ export function watchKvStoreChanges({ store, ...node }: MpcNode): {
 }
 
 /**
- * Takes every step that a node can take now.
- * @throws QuorateError `outcome-unknown` when a step repeats, which could go on for ever; as `advance`.
+ * Runs all steps that a node can take now.
+ * @throws QuorateError `outcome-unknown` if a step repeats, which could loop forever; as `runNextRefreshStep`.
  */
 export async function runRefreshSteps(
   wallet: Wallet,
@@ -181,8 +181,8 @@ export async function runRefreshSteps(
     if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
     const words = describeStep(step);
     if (steps.includes(words)) {
-      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but the update was not saved in its KV store`, {
-        hint: 'Check the policies for another client that writes to the KV store, and try again. Nothing is lost.',
+      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but its KV store does not show this step`, {
+        hint: "Check in Vault's policies whether another client can write to the KV store, and try again. Nothing is lost.",
       });
     }
     steps.push(words);
@@ -190,11 +190,13 @@ export async function runRefreshSteps(
 }
 
 function describeStep({ did, epoch }: Exclude<RefreshStepResult, { did: 'nothing' }>): string {
-  if (did === 'lost') return `reported that it cannot read its share of epoch ${epoch}`;
-  return did === 'found' ? `reported that it can read its share of epoch ${epoch} again` : `${did} epoch ${epoch}`;
+  if (did === 'lost') return `reported that this node cannot read its key share of epoch ${epoch}`;
+  return did === 'found'
+    ? `reported that this node can read its key share of epoch ${epoch} again`
+    : `${did} epoch ${epoch}`;
 }
 
-/** The next statement after a change comes soon, but an offline node can take hours. */
+/** Returns the next backoff interval. Statements follow each other quickly, but an offline node can take hours. */
 export function nextPollInterval(pause: number): number {
   return Math.min(2 * pause, MAX_POLL_INTERVAL_MS);
 }

@@ -29,7 +29,9 @@ import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-ve
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
-/** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
+/**
+ * `quorate shares refresh WALLET`: moves the nodes to the next epoch. Run by operators and, with --node, on each node.
+ */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {
@@ -37,17 +39,17 @@ export const command = defineCommand({
     wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to start using the new key shares' },
     next: {
       description:
-        'for an operator, with --wait: wait for the next share refresh, even if no node has stored a new share yet',
+        'do not exit if no share refresh has started yet, but wait for the next one; requires --wait, and is for operators',
     },
     abandon: {
       value: 'EPOCH',
       description:
-        'with --node: cancel the refresh to this key share version (epoch), unless this node has approved it; if it is committed, abandon this ' +
-        "node's lost share",
+        'with --node: cancel the refresh to this epoch (version of the key shares), unless this node has approved it. ' +
+        'If all nodes have approved it but this node has lost its share, let the other nodes continue without that share',
     },
     republish: {
       description:
-        "with --node: republish this node's signed record of the last share refresh, if no node's KV store has it",
+        "with --node: restore the nodes' signed approval of the current key shares from this node's disk, if every KV store has lost it",
     },
   },
   examples: [
@@ -57,7 +59,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: "as an operator: copy the nodes' signed key share statements between their KV stores",
+      text: "as an operator: copy the MPC nodes' signed statements (progress reports) between their KV stores",
     },
   ],
   async run(context, values, [name = '']) {
@@ -76,7 +78,7 @@ export const command = defineCommand({
     const done: string[] = [];
     if (values.republish === true) {
       context.output.say(
-        `republished the commit record of key share epoch ${await republishCommitRecord(known.wallet, node)}`,
+        `republished the nodes' signed approval of key share epoch ${await republishCommitRecord(known.wallet, node)}`,
       );
     }
     if (values.abandon !== undefined) {
@@ -112,7 +114,8 @@ async function copyStatements(
     if (isDone || Date.now() >= until) {
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
       reportWalletStatus(context, known, copied, shared, { carried: gathered.carried });
-      if (status.committed < wanted) context.output.warn(`no new key shares were committed before --wait expired`);
+      if (status.committed < wanted)
+        context.output.warn('the MPC nodes did not all approve new key shares before --wait expired');
       if (gathered.faults.size > 0) return getExitStatusForKvStoreErrors([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
@@ -124,8 +127,9 @@ async function copyStatements(
 }
 
 /**
- * A verifier of public data may be installed on the operator's machine alone. While it refuses an epoch, the last staged
- * share is not copied, so the epoch cannot be committed.
+ * Returns a check that runs the verifier on fully staged epochs. A verifier of public data may be installed only on the
+ * operator's machine. While it rejects an epoch, the last staged statement is not copied, so the epoch cannot be
+ * committed.
  */
 function verifyStagedEpochs(
   context: CommandContext,

@@ -55,7 +55,7 @@ export const command = defineCommand({
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
-          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s key share statements`,
+          `quorate.yaml has ${node}'s new signing key, but lacks the old key, which is needed to verify the node's earlier signatures`,
           {
             hint: "Restore the old key from the file's history or from another node, and run this command again.",
           },
@@ -97,7 +97,10 @@ export const command = defineCommand({
   },
 });
 
-/** The node's own store may be lost with it. Every epoch that can be committed is staged in the other stores too. */
+/**
+ * Returns the last epoch that the node signed a statement about. The node's own KV store may be lost with it, but every
+ * epoch that can be committed is also staged in the other stores.
+ */
 async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = known;
   const { statements, faults } = await collectEpochStatements(
@@ -106,8 +109,8 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   );
   for (const [other, { message }] of faults) {
     if (other === node) continue;
-    throw new QuorateError('server-unreachable', `cannot read ${other}'s store: ${message}`, {
-      hint: "That KV store is needed to find the key share versions (epochs) that the old key signed. If it is lost too, set --last-epoch to the last backup's epoch.",
+    throw new QuorateError('server-unreachable', `cannot read ${other}'s KV store: ${message}`, {
+      hint: `quorate reads ${other}'s KV store to find the last epoch (version of the key shares) that the old key signed. If the store is permanently lost, set --last-epoch to the last backup's epoch.`,
     });
   }
   const last = Math.max(
@@ -117,9 +120,9 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   if (last > 0) return last;
   throw new QuorateError(
     'epoch-uncommitted',
-    `no KV store has a key share statement signed with ${node}'s current signing key`,
+    `cannot determine the last key share epoch that ${node}'s current signing key signed: no KV store has a signature by that key`,
     {
-      hint: "If the KV stores are new, set --last-epoch to the last backup's key share version (epoch). For a wallet without shares, set it to 0.",
+      hint: "Specify it with --last-epoch, so that the old key stays valid up to that epoch (version of the key shares). If the KV stores are new, use the last backup's epoch. For a wallet without shares, use 0.",
     },
   );
 }
@@ -129,7 +132,7 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
   if (replaced === undefined) {
     throw new QuorateError(
       'document-invalid',
-      "cannot replace the signing key: it is not written directly in the node's entry",
+      "cannot replace the signing key: the node's signing-key in quorate.yaml is not a literal value",
       {
         hint: "Replace the YAML alias in the node's entry with the key itself.",
       },
@@ -146,7 +149,10 @@ function nextSteps(
   node: string,
 ): (readonly [text: string, command?: string])[] {
   const on = `${wallet.name} --node ${node}`;
-  const root = [`On ${node}, create its new tls-root for quorate.yaml:`, `quorate node tls ${on} --root`] as const;
+  const root = [
+    `On ${node}, create its new TLS root certificate (tls-root in quorate.yaml):`,
+    `quorate node tls ${on} --root`,
+  ] as const;
   return [
     ...(tlsRoots.has(node) ? [root] : []),
     [
@@ -154,7 +160,7 @@ function nextSteps(
     ],
     ["Update the nodes' KV stores:", `quorate shares refresh ${wallet.name}`],
     [`On ${node}, check its share:`, `quorate shares verify ${on}`],
-    ['If the share is lost, restore it there:', `quorate shares restore ${on} --backup DIR`],
+    [`If the share is lost, restore it on ${node}:`, `quorate shares restore ${on} --backup DIR`],
     ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],
   ];
 }

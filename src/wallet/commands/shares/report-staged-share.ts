@@ -8,7 +8,7 @@ import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } fr
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';
 
-/** The parts that the commands which stage an epoch have in common. */
+/** The `--epoch` option of the commands that stage a share. */
 
 export const shareEpochOption = {
   epoch: {
@@ -25,7 +25,7 @@ export function parseShareEpoch(text: string | undefined): number | undefined {
   throw new QuorateError('usage', '--epoch must be below 2^32');
 }
 
-/** Prints that an epoch is staged. With `wait`, the node first follows it until it is settled. */
+/** Prints that an epoch is staged. With `wait`, also runs the node's refresh steps until they finish. */
 export async function reportStagedShare(
   context: CommandContext,
   known: WalletWithConfig,

@@ -19,7 +19,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares revert treasury --node north --to 1 --wait 600',
-      text: 'on every node: revert to key share version 1, while an operator runs quorate shares refresh --next --wait',
+      text: 'on every MPC node: revert to the key shares of epoch 1. An operator must run quorate shares refresh --next --wait meanwhile, to coordinate the nodes',
     },
   ],
   async run(context, values, [name = '']) {
@@ -36,7 +36,7 @@ export const command = defineCommand({
     return reportStagedShare(context, known, node, {
       epoch,
       wait: values.wait,
-      note: `reverts to the share of epoch ${to}`,
+      note: `reverts to the key share of epoch ${to}`,
     });
   },
 });

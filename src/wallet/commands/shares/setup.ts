@@ -99,7 +99,7 @@ export const command = defineCommand({
       const dead = secretIds?.find((file) => file.node === node && file.exists && created.includes(file.rolePath));
       if (dead !== undefined) {
         warnings.push(
-          `${dead.file} is older than ${node}'s role, so its secret id is invalid: move the file away, and run this command again`,
+          `the secret id in ${dead.file} is invalid, because it was issued before ${node}'s role was created: move the file away, and run this command again`,
         );
       }
       const issued = missing.filter((file) => file.node === node).map(({ rolePath }) => `${rolePath}/secret-id`);
@@ -183,7 +183,9 @@ async function searchLeftovers(
   return found;
 }
 
-/** Compares a node's resources. A check accepts the policy of earlier versions, so that an upgrade fails no nightly job. */
+/**
+ * Compares a node's resources with the server. `check` accepts the legacy policy, so that upgrades fail no nightly job.
+ */
 async function compareNode(
   context: CommandContext,
   wallet: string,
@@ -210,7 +212,7 @@ function describeSecretId({ node, file, exists }: SecretIdFile): string {
     : `The secret id of ${node} is in ${file}. Keep it on that node only.`;
 }
 
-/** An address may one day belong to another cluster; its id does not. */
+/** Suggests pinning each cluster's ID: unlike an address, it cannot later belong to another cluster. */
 async function listUnpinnedClusterHints(
   context: CommandContext,
   { config }: ConfiguredWallet,

@@ -29,7 +29,7 @@ export function reportWalletStatus(
   const signs = findKvStoreAnomalies(wallet, gathered);
   const status = computeWalletStatus(wallet, view, signs);
   const sites = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
-    // Two names in quorate.yaml can be one cluster.
+    // Two names in quorate.yaml can refer to the same cluster.
     const [first = node] = shared.find((group) => group.includes(node)) ?? [];
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
@@ -50,7 +50,7 @@ export function reportWalletStatus(
   warnIfNoRedundancy(context, known);
 }
 
-/** A node without quorate.yaml cannot know whether the wallet accepts the risk. */
+/** Warns if one loss can destroy the wallet. Silent without quorate.yaml, which says whether the risk is accepted. */
 export function warnIfNoRedundancy({ output }: CommandContext, { wallet, config }: WalletWithConfig): void {
   const warning = config === undefined || config.backup === 'none' ? undefined : getNoRedundancyWarning(wallet);
   if (warning !== undefined) output.warn(warning);
@@ -66,7 +66,7 @@ const COLUMNS = [
   ['abandoned', 'abandoned'],
 ] as const;
 
-/** Columns without an entry are left out, to keep the table narrow. */
+/** Renders the table of nodes. Omits empty optional columns, to keep it narrow. */
 function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedEpochStatements, width: number): string[] {
   const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
   const store = (node: string): string => {
@@ -92,7 +92,7 @@ function stateLines({ output: { paint } }: CommandContext, status: WalletStatus)
       .filter(({ contradicted }) => contradicted.length > 0)
       .map(
         ({ node, contradicted }) =>
-          `${node} signed contradictory statements about key share epoch ${contradicted.join(' ')}: run quorate shares verify`,
+          `${node} signed conflicting progress reports for key share epoch ${contradicted.join(' ')}: run quorate shares verify`,
       ),
     ...status.advice.flatMap(({ severity, text }) =>
       wrapWithHangingIndent(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),

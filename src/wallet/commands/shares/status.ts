@@ -6,7 +6,9 @@ import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
-/** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
+/**
+ * `quorate shares status WALLET`: shows each node's progress, and the losses that the wallet survives. Reads no secret.
+ */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
@@ -32,7 +34,7 @@ export const command = defineCommand({
       const away = [...gathered.faults.keys()];
       if (away.length > 0) {
         context.output.warn(
-          `the exported status file lacks the KV store of ${away.join(', ')}: a node can boot from it only if it has the KV stores of all other nodes`,
+          `the export has no data from the KV store of ${away.join(', ')}: to boot from this file, an MPC node needs the data of all other nodes`,
         );
       }
     }

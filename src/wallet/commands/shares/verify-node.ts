@@ -39,7 +39,7 @@ export async function verifyNodeShares(
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
       await attempt(epoch, 'open', async () => {
         await readVerifiedShareHeader(known.wallet, node, epoch);
-        return [{ verdict: 'open', text: 'its share is still stored, and was decrypted' }];
+        return [{ verdict: 'open', text: 'this old share is still stored, and was decrypted successfully' }];
       });
     }
     await attempt(current.epoch, 'wrong', () => checkBackups(context, known, node, current, values));
@@ -52,8 +52,8 @@ async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochStat
   const check = await verifyStoredShare(wallet, node, current);
   const words = {
     commitment: 'matches its commitment',
-    verifier: 'the verifier program accepts it',
-    none: 'its content was not verified',
+    verifier: 'was accepted by the verifier program',
+    none: 'could not be checked for correctness',
   };
   return [{ verdict: 'good', text: `its share was decrypted, and ${words[check ?? 'none']}` }];
 }

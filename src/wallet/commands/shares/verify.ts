@@ -23,7 +23,9 @@ import {
 } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
 
-/** `quorate shares verify WALLET`: checks all stores without decrypting, or decrypts the share of the node that it runs on. */
+/**
+ * `quorate shares verify WALLET`: checks all KV stores without decrypting or, with --node, decrypts that node's share.
+ */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {
@@ -109,8 +111,9 @@ async function catchStoreError<T>(reading: Promise<T>): Promise<T | QuorateError
 }
 
 /**
- * Checks Feldman commitments itself, and asks the verifier about other schemes. A verifier that reads shares only runs on
- * nodes. @param isOptional the verifier need not be installed on this machine.
+ * Returns a checker that verifies Feldman commitments directly, and runs the verifier for other schemes. A verifier
+ * that reads shares is skipped here: it runs only on nodes.
+ * @param isOptional true if the verifier need not be installed on this machine.
  */
 function createCommitmentChecker(
   context: CommandContext,

@@ -14,7 +14,7 @@ import {
 } from '../../cli/load-wallet.ts';
 import { getVaultEnvVariableName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
 
-/** The options that say without a quorate.yaml what a node needs to know of its wallet. */
+/** Options that define a node's wallet without a quorate.yaml. */
 export const inlineWalletOptions = {
   'signing-key': {
     value: 'NODE=KEY',
@@ -42,9 +42,9 @@ export const inlineWalletOptions = {
 type InlineWalletValues = OptionValues<typeof inlineWalletOptions> & Pick<MpcNodeOptionValues, 'node'>;
 
 /**
- * The wallet as options and environment describe it, which takes reading no file; undefined where they pin no keys, so
- * that quorate.yaml does.
- * @throws QuorateError `usage`. No value is quoted: somebody may put a secret there.
+ * Builds the wallet from options and environment variables, without reading a file. Returns undefined if they pin no
+ * keys; quorate.yaml applies then.
+ * @throws QuorateError `usage`. The message never quotes a value, which could be a secret.
  */
 function parseInlineWallet(
   context: CommandContext,
@@ -60,7 +60,7 @@ function parseInlineWallet(
     if (alone === undefined) return undefined;
     throw new QuorateError(
       'usage',
-      `--${alone} requires --signing-key; without it, the settings come from quorate.yaml`,
+      `--${alone} requires --signing-key; without --signing-key, all wallet and connection settings come from quorate.yaml`,
     );
   }
   if (!isWalletName(name))
@@ -117,7 +117,7 @@ function parseInlineWallet(
   };
 }
 
-/** The parts of a wallet that protect its earlier epochs, as `quorate deploy` passes them on. */
+/** Reads the settings that protect a wallet's earlier epochs from the variables that `quorate deploy` sets. */
 function readSafeguardsFromEnv(env: CommandContext['env']): Omit<Wallet, 'name' | 'threshold' | 'nodes'> {
   const formerKeys = splitWords(env['QUORATE_FORMER_SIGNING_KEYS']).map((word) => {
     const [, node = '', lastEpoch = '', key = ''] = /^([^=]+)=(\d{1,10}):(.+)$/.exec(word) ?? [];
@@ -135,7 +135,7 @@ function splitWords(variable = ''): readonly string[] {
   return variable.split(/\s+/).filter((one) => one !== '');
 }
 
-/** The wallet as a node knows it: from its environment, or else from quorate.yaml. */
+/** Loads the wallet from the node's options and environment, or else from quorate.yaml. */
 export async function resolveNodeWallet(
   context: CommandContext,
   name: string,
