@@ -12,7 +12,7 @@ import type { Wallet } from '../shares/share-version-state.ts';
 import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
 
 /*
- * Each node is a separate CA, constrained to its host names. Its root certificate is signed with the node's signing key,
+ * Each node is a separate CA, limited to its host names. Its root certificate is signed with the node's signing key,
  * which quorate.yaml pins. A stolen key can impersonate only that node, and no CA can issue certificates for all nodes.
  */
 
