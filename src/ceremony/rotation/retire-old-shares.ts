@@ -9,7 +9,7 @@ import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { unsealPeersWithNewShares } from './verify-by-restart.ts';
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
-import { RotationOperation } from './rotation-api.ts';
+import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
 import { buildRotatedRoster, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
@@ -20,10 +20,16 @@ import { recordAndShowNote } from '../engine/manual-steps.ts';
 const OLD_SHARES_CHECK_CODE = 'old-shares';
 
 /** Notes for the report on the limits of a rotation's protection. */
-const LIMITS = [
-  'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
-  'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
-];
+const PROTECTION_LIMITS: Readonly<Record<KeyRotationKind, readonly string[]>> = {
+  'rotate-root-key': [
+    'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
+    'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
+  ],
+  'rotate-recovery-key': [
+    'The old recovery shares are valid again on a cluster restored from a snapshot taken before this rotation. Keep them only as long as those snapshots.',
+    'The root key and the keyring are unchanged. After a compromise, also rotate the root key, and run rotate-keyring.',
+  ],
+};
 
 /** Verifies that the old shares are rejected, cleans up, and writes the roster of the new custodians. */
 export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
@@ -43,7 +49,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
       await deleteBackup(run, plan);
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
-      for (const text of LIMITS) await recordAndShowNote(run, text);
+      for (const text of PROTECTION_LIMITS[plan.purpose]) await recordAndShowNote(run, text);
       await warnToRotateClusterRootKey(run);
       await saveRosterInRecordFolder(run, buildRotatedRoster(run, plan));
     },

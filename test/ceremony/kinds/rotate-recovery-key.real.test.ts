@@ -32,6 +32,9 @@ describe('rotate-recovery-key', () => {
     const { folder } = await ceremony.start();
     expect(await faultsOf(folder)).toEqual([]);
     const events = await eventsOf(folder);
+    const notes = events.flatMap((one) => (one.event === 'note' ? [one.text] : [])).join('\n');
+    expect(notes).toContain('The root key and the keyring are unchanged');
+    expect(notes).not.toContain('old root key');
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
     expect(events.some((one) => one.event === 'check' && one.code === 'old-shares' && one.ok)).toBe(true);
     expect(await ceremony.roster()).toMatchObject({ generation: 2, threshold: 3, seal: 'recovery' });

@@ -87,8 +87,12 @@ async function hasOldSeal(
 ): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   let why = await whyNotOldSeal(run, peer, quorum);
-  for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
-    if (why === undefined) return true;
+  for (let asked = 0; why !== undefined; asked += 1) {
+    if (asked === MAX_PROMPTS) {
+      throw new QuorateError('not-ready', why, {
+        hint: 'Restart the peer with the restored data, then resume the ceremony.',
+      });
+    }
     if (asked > 0) run.people.say(`  ${why}.`);
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
     const isBack = async (): Promise<boolean> => (await whyNotOldSeal(run, peer, quorum)) === undefined;
@@ -98,9 +102,7 @@ async function hasOldSeal(
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
     why = await whyNotOldSeal(run, peer, quorum);
   }
-  throw new QuorateError('not-ready', why ?? "the peer's seal does not match the snapshot", {
-    hint: 'Restart the peer with the restored data, then resume the ceremony.',
-  });
+  return true;
 }
 
 /** Returns the peer's seal status as soon as it responds, or undefined after the timeout. */
