@@ -38,7 +38,7 @@ export interface LeasedSecretsEngine<T extends { readonly lease: Lease }> extend
 
 type LeaseDelivery = Omit<JobCredential, 'lifetime' | 'check' | 'revoke'>;
 
-/** A server shortens a lease to its token's TTL, in whole seconds. */
+/** Tolerance for comparing expiry times: the server caps a lease at its token's TTL, in whole seconds. */
 export const LEASE_TTL_ROUNDING_MS = 2_000;
 const RECHECK_TIMEOUT_MS = 5_000;
 
@@ -47,7 +47,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
   readonly secret: T;
   readonly token: LeaseOwnerToken;
   readonly ttlMs: number;
-  /** RFC 3339. */
+  /** The time of issuance, in RFC 3339 format. */
   readonly issued = new Date().toISOString();
   readonly #engine: LeasedSecretsEngine<T>;
   readonly #context: CredentialProviderContext;
@@ -126,16 +126,16 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     }
   }
 
-  /** Detects a revocation by an operator, or the end of a parent token. */
+  /** Detects that an operator revoked the lease, or that a parent token expired or was revoked. */
   async #check(signal: AbortSignal): Promise<CredentialState> {
-    // Such a token may not look up leases, or would spend its uses on it.
+    // A token that cannot renew leases may not look them up either, or would spend its limited uses on the lookup.
     if (this.token.renewalObstacle !== undefined) return 'current';
     try {
       const state = await lookUpLease(this.#context.login.session, this.secret.lease.id, { signal });
       return state === undefined || state.ttl < 0 ? 'revoked' : 'current';
     } catch (error) {
       if (!isQuorateError(error) || error.exit !== EXIT.denied) throw error;
-      // quorate has no token that may look up the lease, but the lease ends with its own token.
+      // No available token may look up the lease. Check the lease's token instead: the lease is revoked with it.
       return isTokenRejected(await requestTokenLookupSelf(this.token.session, { signal })) ? 'revoked' : 'current';
     }
   }
@@ -145,7 +145,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     this.#tokenRenewer.stop();
   }
 
-  /** Revokes the lease, by its token if the policies allow nothing else. Throws only bugs. */
+  /** Revokes the lease. If the policies deny that, revokes the lease's token instead. Throws only on a bug. */
   async revokeLease(): Promise<ConfirmedLeaseRevocation | LeaseRevocationFailure> {
     this.stopRenewing();
     const { login, revokeTimeoutMs: timeoutMs, warn } = this.#context;
@@ -176,7 +176,10 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     return this.token.revoke === undefined ? 'kept' : isGone ? 'gone' : 'unknown';
   }
 
-  /** Adds a second attempt at the end of the run to a failed revocation. @param revoked describes its success. */
+  /**
+   * Adds a `recheck` to a failed revocation, which retries it at the end of the run.
+   * @param revoked builds the result if the retry succeeds.
+   */
   withRecheck(
     revocation: RevocationResult,
     revoked: (outcome: ConfirmedLeaseRevocation) => RevocationResult,
@@ -216,7 +219,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
       if (isQuorateError(error, 'lease-limit')) {
         return { ttlMs: this.#leaseRenewer.expiresAt - Date.now(), isFinal: true };
       }
-      // The token may have ended, and the lease with it.
+      // The token may have expired or been revoked, and the lease with it.
       if (isQuorateError(error, 'denied')) await Promise.all([this.#tokenRenewer.renew(), this.#login.renewer.renew()]);
       throw error;
     }

@@ -5,10 +5,10 @@ import type { JobCredential } from './credential.ts';
 const MAX_VARIABLE_BYTES = 128 * 1024;
 
 /**
- * Builds a program's environment. Credentials win over `plain`, which wins over the caller's variables.
- * @param onIgnored is called for each variable of `plain` that the program does not get.
- * @throws QuorateError `usage` if two credentials set one variable; `program-missing` (126) for a value that no variable
- *   can hold.
+ * Builds a program's environment. Credentials override `plain`, which overrides the caller's variables.
+ * @param onIgnored is called for each variable in `plain` that is overridden or removed.
+ * @throws QuorateError `usage` if two credentials set the same variable; `program-missing` (126) if a value is too long
+ * or contains a NUL byte.
  */
 export function buildChildProcessEnvironment(
   callers: Readonly<Record<string, string>>,

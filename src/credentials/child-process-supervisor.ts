@@ -4,20 +4,23 @@ import type { OrphanGuard } from '../core/programs/kill-orphaned-child.ts';
 import { isForegroundProcess } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 
-/** The time that a program gets to exit, unless its credential expires sooner. */
+/** The grace period for a program to exit, unless its credential expires sooner. */
 export const STOP_GRACE_MS = 30_000;
 const POLL_INTERVAL_MS = 50;
-/** A process in uninterruptible sleep, or another user's, survives SIGKILL. */
+/** Limits the wait after SIGKILL, which a process in uninterruptible sleep or owned by another user survives. */
 const KILL_WAIT_MS = 1_000;
 
-/** A terminal sends these to its whole foreground group. */
+/** Signals that a terminal sends to its whole foreground process group. */
 const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT']);
 export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SIGNALS, 'SIGTERM']);
 
-/** One start of the user's program, with the processes that it creates. */
+/** One run of the user's program, including its child processes. */
 export class SupervisedProgram {
   readonly job: ChildJob;
-  /** Resolves when the program has exited, and after a stop request or a fatal signal, when its other processes have too. */
+  /**
+   * Resolves when the program has exited. After a stop request or a fatal signal, it also waits for the child
+   * processes.
+   */
   readonly ended: Promise<ChildJobExit>;
   readonly #warn: (text: string) => void;
   readonly #gone = new AbortController();
@@ -49,12 +52,12 @@ export class SupervisedProgram {
     }
     this.#isStopping = true;
     this.#isTerminated ||= signal === 'SIGTERM';
-    // The search also records the members, before their parents exit.
+    // The terminal has already sent the signal. `isRunning` records the group's members before their parents exit.
     if (TERMINAL_SIGNALS.has(signal) && isForegroundProcess()) this.job.group.isRunning();
     else this.job.group.signal(signal);
   }
 
-  /** Sends SIGTERM to all processes, unless they have had it, and SIGKILL at `killAt`. */
+  /** Sends SIGTERM to all processes unless it was already sent, and SIGKILL at `killAt`. */
   stop(killAt: number, killWarning: string): void {
     if (this.#gone.signal.aborted) return;
     if (!this.#isTerminated) this.forward('SIGTERM');

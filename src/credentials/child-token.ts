@@ -14,19 +14,22 @@ import {
 } from '../vault/auth/token-lifecycle.ts';
 import type { JobVaultLogin, AutoRenewedToken } from './login.ts';
 
-/** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */
+/** The token that owns a lease. The server revokes the lease when the token expires or is revoked. */
 export interface LeaseOwnerToken {
   readonly session: VaultTokenSession;
   /** Present for a child token, which an idempotency key stores. */
   readonly secret?: Secret;
-  /** The TTL after creation and after each renewal; Infinity for a login, which has its own renewal. */
+  /** The TTL after creation and after each renewal. Infinity for a login token, which is renewed separately. */
   readonly ttlMs: number;
   readonly renewable: boolean;
   /** The reason why the token cannot renew leases, if it cannot. */
   readonly renewalObstacle?: string | undefined;
-  /** Present if the token exists for this lease alone. Resolves to whether the token is gone. Throws only bugs. */
+  /**
+   * Revokes the token and reports whether that is confirmed. Present only if the token is dedicated to this lease.
+   * Throws only on a bug.
+   */
   readonly revoke?: () => Promise<boolean>;
-  /** Wipes the token. It stays valid. */
+  /** Wipes the token from memory without revoking it. */
   close(): Promise<void>;
 }
 
@@ -65,7 +68,7 @@ export function createChildTokenHandle(
 /** `forbidden`: the parent may not create this token. `substituted`: an agent replaces every token with its own. */
 type NoChild = 'forbidden' | 'substituted';
 
-/** A token whose reply is lost owns nothing and expires, so the request may be repeated. */
+/** Requests a child token. The request is safe to retry: a token whose response is lost owns no leases and expires. */
 async function requestChild(
   parent: VaultTokenSession,
   { tokenRole, ttlMs }: ChildTokenRequest,
@@ -73,7 +76,7 @@ async function requestChild(
 ): Promise<LeaseOwnerToken | NoChild> {
   const [method, path] =
     tokenRole === undefined ? apiCall('tokenCreate') : apiCall('tokenCreateRole', { role_name: tokenRole });
-  // Without a role the child inherits the parent's policies, including `default`, by which it renews itself.
+  // Without a role, the child inherits the parent's policies, including `default`, which lets it renew itself.
   const policies = tokenRole === undefined ? {} : { no_default_policy: true, policies: [tokenRole] };
   const body = { ttl: `${Math.ceil(ttlMs / 1000)}s`, renewable: true, display_name: 'quorate-db', ...policies };
   const reply = await parent.request(method, path, body, { ...options, repeatable: true });
@@ -91,7 +94,7 @@ async function requestChild(
     throw error;
   }
   await child.close();
-  // The token is wiped and owns nothing, so it may just expire if the policy or an edge does not allow this.
+  // The token is wiped and owns no leases, so it can be left to expire if a policy or the edge denies the revocation.
   await parent
     .request(...apiCall('tokenRevokeAccessor'), { accessor }, { ...options, repeatable: true })
     .catch((error: unknown) => {
@@ -106,14 +109,20 @@ const isForbidden = (reply: VaultResponse): boolean =>
   (reply.status === 400 &&
     reply.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
 
-/** Revokes a token if it belongs to one lease, and wipes it. @returns whether it is known to be gone. */
+/**
+ * Revokes a token if it is dedicated to one lease, and wipes it.
+ * @returns whether the revocation is confirmed.
+ */
 export async function revokeAndWipeLeaseToken(token: LeaseOwnerToken): Promise<boolean> {
   const isGone = (await token.revoke?.()) ?? false;
   await token.close();
   return isGone;
 }
 
-/** Revokes the token of a reply that quorate does not use. @returns whether it is known to be gone. */
+/**
+ * Revokes a token that the server issued but quorate does not use.
+ * @returns whether the revocation is confirmed.
+ */
 export function revokeUnusedIssuedToken(
   parent: VaultTokenSession,
   { token, accessor }: { readonly token: string; readonly accessor: string },
@@ -122,8 +131,9 @@ export function revokeUnusedIssuedToken(
 }
 
 /**
- * Creates a child token, by the token role or with the parent's policies.
- * @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a root token or behind a forcing agent.
+ * Creates a child token, with the token role or else with the parent's policies.
+ * @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a root token, or if a Vault Agent forces its own
+ * token.
  */
 export async function createChildToken(
   parent: VaultTokenSession,
@@ -161,13 +171,14 @@ interface SelectRequest extends ChildTokenRequest {
   readonly jobLogin: JobVaultLogin;
 }
 
-/** The requests for the credential, its target and its revocation. */
+/** Enough uses to request the credential, look up its target and revoke it. */
 const MIN_TOKEN_USES = 6;
 
 /**
- * Selects the best token that the login's policies allow: a child token; else the login itself, if it may revoke leases;
- * else a second login.
- * @returns undefined if no token could revoke the lease. @throws QuorateError `denied`; as the requests.
+ * Selects the token that will own a lease. In order of preference: a child token, the login token if it may revoke
+ * leases, or the token of a second login.
+ * @returns undefined if no token could revoke the lease.
+ * @throws QuorateError `denied`, or a request's error.
  */
 export async function selectLeaseOwnerToken(
   request: SelectRequest,
@@ -229,7 +240,7 @@ interface TokenAbilities {
   readonly uses: number;
   readonly isBatch: boolean;
   readonly isRoot: boolean;
-  /** Milliseconds since 1970, if the token expires and cannot be renewed. */
+  /** The expiry in milliseconds since 1970, if the token expires and cannot be renewed. */
   readonly finalExpiry: number | undefined;
 }
 
@@ -241,7 +252,7 @@ async function inspectToken(session: VaultTokenSession, options: VaultRequestOpt
   ]);
   const may = (name: CheckedEndpoint): boolean => {
     const capabilities = getResponseData(reply)[endpointPath(name)];
-    // A token that may not ask probably lacks the default policy, which allows renew-self.
+    // A token that cannot query its capabilities probably lacks the default policy, which also allows renew-self.
     if (reply.status !== 200 || !Array.isArray(capabilities)) return name !== 'tokenRenewSelf';
     return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
   };

@@ -14,5 +14,5 @@ export interface CredentialProviderContext {
   readonly say: (text: string) => void;
 }
 
-/** The time for which a credential outlives a crashed machine. */
+/** The default child token TTL, which limits how long a credential stays valid after the machine crashes. */
 export const DEFAULT_TOKEN_TTL_MS = 180_000;

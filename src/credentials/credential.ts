@@ -8,24 +8,27 @@ export interface JobCredential {
   /** The role or path, for messages and receipts. */
   readonly name: string;
   /**
-   * Decides how a running program can get the next credential. `variables`: only by a restart. `files`: in place, if the
-   * user asks for that. `refreshed`: always in place.
+   * How a running program receives a replacement. `variables`: only by a restart. `files`: in place, if the user
+   * requests that. `refreshed`: always in place.
    */
   readonly delivery: 'variables' | 'files' | 'refreshed';
   readonly variables: ReadonlyMap<string, string>;
-  /** The caller's variables that would override this credential, and that the program therefore does not get. */
+  /** Inherited variables that would override this credential, and are removed from the program's environment. */
   readonly overriddenBy?: readonly string[];
   readonly input?: { readonly descriptor: number; readonly text: Secret };
   /** Values to mask in a CI log. */
   readonly secrets: readonly string[];
   readonly lifetime: CredentialLifetime;
-  /** Writes the files that `variables` name, in place of the previous credential's. @throws QuorateError. */
+  /**
+   * Writes the files that `variables` point to, replacing the previous credential's files.
+   * @throws QuorateError.
+   */
   readonly install?: () => Promise<void>;
   /** Asks the server whether the credential is still the current one. @throws QuorateError. */
   readonly check?: (signal: AbortSignal) => Promise<CredentialState>;
-  /** The time of a scheduled change, which is checked for at once. Milliseconds since 1970. */
+  /** The time of a scheduled change, in milliseconds since 1970. A check runs as soon as it is reached. */
   readonly changesAt?: number | undefined;
-  /** Revokes the credential, verifies that, and wipes it. Called once. Throws only bugs. */
+  /** Revokes the credential, verifies the revocation, and wipes the credential. Called once. Throws only on a bug. */
   revoke(options: CredentialRevokeOptions): Promise<RevocationResult>;
 }
 
@@ -33,11 +36,11 @@ export interface JobCredential {
 export type CredentialState = 'current' | 'changed' | 'revoked';
 
 export interface CredentialLifetime {
-  /** Milliseconds since 1970, or Infinity. Renewals move it. */
+  /** The expiry in milliseconds since 1970, or Infinity. Renewals extend it. */
   readonly expiresAt: number;
   /** The time that remains after issuance or a renewal; Infinity if the credential does not expire. */
   readonly ttlMs: number;
-  /** Tries to renew now, ahead of the schedule. Throws only bugs. */
+  /** Tries to renew now, ahead of schedule. Throws only on a bug. */
   readonly renew?: () => Promise<void>;
 }
 
@@ -62,11 +65,11 @@ export interface RevocationResult {
    * and stays valid until it expires. `failed`: revocation was attempted and not confirmed.
    */
   readonly state: 'proved' | 'expires' | 'failed';
-  /** Members of the receipt. No secrets. */
+  /** Fields for the receipt. They contain no secrets. */
   readonly facts: Readonly<Record<string, unknown>>;
-  /** Lines that describe the remaining access and its fix. */
+  /** Messages that describe the remaining access and how to remove it. */
   readonly left: readonly string[];
-  /** Checks a failed revocation again, when the run ends. Throws only bugs. */
+  /** Checks a failed revocation again when the run ends. Throws only on a bug. */
   readonly recheck?: () => Promise<RevocationResult>;
 }
 
@@ -74,13 +77,13 @@ export const NOTHING_TO_REVOKE: RevocationResult = { state: 'proved', facts: {},
 
 export interface CredentialIssueOptions {
   readonly signal: AbortSignal;
-  /** The limit for each request. */
+  /** The timeout for each request. */
   readonly timeout?: number;
-  /** The credential to be replaced, which stays in use until then. A revoked one has expired. */
+  /** The credential being replaced, which stays in use meanwhile. A revoked credential counts as expired. */
   readonly previous?: Pick<CredentialLifetime, 'expiresAt'>;
 }
 
-/** A lost reply whose lease, if there is one, belongs to a token that quorate may not revoke. */
+/** Reports a lost response whose lease, if one was created, belongs to a token that quorate may not revoke. */
 export class OrphanedLeaseError extends QuorateError {}
 
 /** Issues one credential. @throws QuorateError, after revoking anything that it created. */

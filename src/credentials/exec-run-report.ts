@@ -8,7 +8,7 @@ export interface ExecRunReport {
   /** RFC 3339, by the local clock. */
   readonly ended: string;
   readonly credentials: readonly Readonly<Record<string, unknown>>[];
-  /** The number of a long run's older credentials that are not listed. No failed revocation is among them. */
+  /** The number of older credentials omitted from a long run's list. Failed revocations are never omitted. */
   readonly omitted?: number;
   /** Whether every credential is known to be unusable. */
   readonly proved: boolean;
@@ -27,7 +27,7 @@ export function buildExecRunReport({ program, ended, reports }: CredentialRunRes
 
 const isProved = ({ state }: RevocationResult): boolean => state === 'proved';
 
-/** Certificates that replace each other in the same files or agent share one entry. */
+/** Builds the report entries. Certificates that replace each other in the same files or agent share one entry. */
 function buildEntries({ kind, name, delivery, revocations }: CredentialRevocationReport): ExecRunReport['credentials'] {
   const groups = delivery === 'refreshed' ? [revocations] : revocations.map((revocation) => [revocation]);
   return groups.map((group) => {

@@ -1,12 +1,12 @@
 import type { JobCredential } from './credential.ts';
 import type { CredentialReplacementPolicy, ReplaceableCredential } from './replaceable-credential.ts';
 
-/** The least time between SIGTERM and SIGKILL. */
+/** The minimum time between SIGTERM and SIGKILL. */
 export const MIN_KILL_DELAY_MS = 1_000;
-/** The time to exit for a program whose credential ended without notice. */
+/** The grace period for a program whose credential became invalid without warning. */
 const REVOKED_GRACE_MS = 5_000;
 
-/** Announces each credential that ends without a replacement, and decides whether the program has to stop. */
+/** Warns about each credential that expires without a replacement, and decides whether to stop the program. */
 export class CredentialExpiryMonitor {
   readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
@@ -21,12 +21,13 @@ export class CredentialExpiryMonitor {
   check(slot: ReplaceableCredential, now: number): number | undefined {
     const { credential, replacement, expiresAt } = slot;
     if (now < slot.drainsAt) {
-      // A renewal may have succeeded after an announcement.
+      // A renewal may have succeeded after a warning.
       this.#announced.delete(credential);
       return undefined;
     }
     if (replacement !== undefined && !slot.isReplacementFailing) {
-      // The attempt has just begun, or waits behind another one. It may succeed, so the program is not terminated yet.
+      // The replacement has just started, or is queued behind another. It may succeed, so do not terminate the program
+      // yet.
       if (now < expiresAt || this.#announced.get(credential) === 'overdue') return undefined;
       this.#announced.set(credential, 'overdue');
       this.#warn(`${slot.describe()}, and its replacement is not ready yet`);
@@ -38,11 +39,11 @@ export class CredentialExpiryMonitor {
       this.#warn(`${state}: asking the program to terminate`);
       return stage === 'ending' ? Math.max(expiresAt, now + MIN_KILL_DELAY_MS) : now + REVOKED_GRACE_MS;
     }
-    // Until the expiry, a failed replacement's own warning is enough.
+    // Before the expiry, the warning about the failed replacement is enough.
     if (this.#announced.get(credential) === stage || (replacement !== undefined && stage === 'ending'))
       return undefined;
     this.#announced.set(credential, stage);
-    this.#warn(`${state}; the program continues without it`);
+    this.#warn(`${state}; the program continues without a valid credential`);
     return undefined;
   }
 }

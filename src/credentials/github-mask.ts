@@ -1,10 +1,15 @@
 import { fstatSync } from 'node:fs';
 import { isStdoutCapturedByShell } from '../core/platform/inspect-file-descriptors.ts';
 
-/** Masking these would blank out ordinary log text, such as port numbers, and so reveal them anyway. */
+/**
+ * Values that are not masked: masking would hide ordinary log text, such as port numbers, and so reveal them anyway.
+ */
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
 
-/** Returns the workflow commands that mask `secrets`. GitHub's runner masks line by line, so each line is named too. */
+/**
+ * Returns the workflow commands that mask `secrets`. GitHub's runner masks line by line, so each line is also masked
+ * separately.
+ */
 export function renderGithubMaskCommands(secrets: readonly string[]): string {
   const parts = new Set(secrets.flatMap((secret) => [secret, ...secret.split(/[\r\n]+/)]));
   const escape = (text: string): string => text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
@@ -20,7 +25,7 @@ const CI_VARIABLES = ['CI', 'GITLAB_CI', 'JENKINS_URL', 'TF_BUILD', 'TEAMCITY_VE
 function mayLeadToRunner(descriptor: number): boolean {
   try {
     const stats = fstatSync(descriptor);
-    // Where a capture cannot be detected, standard output is never used.
+    // Use standard output only if it is known not to be captured by a shell.
     return (stats.isFIFO() || stats.isSocket()) && (descriptor !== 1 || isStdoutCapturedByShell() === false);
   } catch {
     return false;

@@ -12,20 +12,20 @@ import {
   type KvV2Location,
 } from '../vault/kv/check-and-set.ts';
 
-/** Where the records of idempotency keys are, and what encrypts them. The same for all that quorate issues. */
+/** The mounts that store and encrypt idempotency entries, shared by all credential types. */
 const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
 
-/** What a setup makes for it. */
+/** Returns the Vault resources that setup creates for the idempotency store. */
 export const idempotencyStoreVaultResources = (): readonly VaultResource[] => [
   { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
-  // What a record replaces is lost; a writer must know what it replaces.
+  // Keep no old versions, and require check-and-set on every write.
   createVaultResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
   { path: `sys/mounts/${STORE.transit}`, data: { type: 'transit' }, kind: 'mount' },
 ];
 
 const OWN = '{{identity.entity.id}}';
 
-/** What a login needs to keep records: it reaches those of its own identity, and no other. */
+/** Returns the policy rules that give a token access to the idempotency entries of its own entity only. */
 export const idempotencyStorePolicyRules = (): readonly PolicyRule[] => [
   [`${STORE.kv}/data/${OWN}/*`, 'create', 'update', 'read'],
   [`${STORE.kv}/metadata/${OWN}`, 'list'],
@@ -34,16 +34,19 @@ export const idempotencyStorePolicyRules = (): readonly PolicyRule[] => [
   [`${STORE.transit}/decrypt/${OWN}`, 'update'],
 ];
 
-/** What is kept for a key. Nothing in it is secret but `box`, which the server's transit engine encrypted. */
+/** The stored entry of an idempotency key. Only `box` holds secrets, and it is encrypted by the transit engine. */
 export interface IdempotencyEntry {
-  /** `claimed`: somebody is about to ask for a credential. `issued`: it is in the box. `ended`: there is none. */
+  /**
+   * `claimed`: a job is about to request a credential. `issued`: `box` holds the credential. `ended`: there is no
+   * credential.
+   */
   readonly state: 'claimed' | 'issued' | 'ended';
-  /** Random, to know one's own writing again. */
+  /** A random ID by which a job recognises its own write. */
   readonly claim: string;
   readonly box: string;
 }
 
-/** Version 0 where nothing was ever written. */
+/** An entry with its KV version, which is 0 if the entry was never written. */
 export interface IdempotencyEntryWithKvVersion {
   readonly version: number;
   readonly entry: IdempotencyEntry | undefined;
@@ -52,7 +55,7 @@ export interface IdempotencyEntryWithKvVersion {
 const HINT =
   'Run quorate db setup with idempotency: true to create the mounts and policies that idempotency keys need.';
 
-/** The entry of one key of one identity: a login reads and writes those of its own entity, and no other. */
+/** Storage for one idempotency key of one entity. A token can read and write only its own entity's entries. */
 export class IdempotencyStore {
   readonly #caller: VaultRequester;
   readonly #entity: string;
@@ -67,9 +70,10 @@ export class IdempotencyStore {
   }
 
   /**
-   * @param of the key, and what it is for. They are not stored, and may say more than a name should: a hash of them is.
-   * @param hint what to do where there is no store.
-   * @throws QuorateError `usage` for a login without an identity (a token that nobody logged in for).
+   * Opens the entry of an idempotency key.
+   * @param of the key and its purpose. They may be sensitive, so only their hash is stored.
+   * @param hint the error hint for a missing store.
+   * @throws QuorateError `usage` if the token has no entity (it was not issued by an auth method).
    */
   static async open(caller: VaultRequester, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
     const [method, path] = apiCall('tokenLookupSelf');
@@ -102,14 +106,18 @@ export class IdempotencyStore {
   }
 
   /**
-   * Replaces version `version`; what it replaces is destroyed, as the mount keeps one version.
-   * @returns whether it did: false when somebody else was faster. A lost reply is settled by reading.
+   * Replaces version `version`, which is destroyed because the mount keeps only one version. After a lost response,
+   * reads the entry to learn the outcome.
+   * @returns false if another job wrote first.
    */
   async replace(version: number, entry: IdempotencyEntry): Promise<boolean> {
     return checkAndSetKvV2Entry(this.#caller, this.#place, version, entry);
   }
 
-  /** @throws QuorateError as `refusal`. */
+  /**
+   * Encrypts `content` with the entity's transit key.
+   * @throws QuorateError as `toResponseError`.
+   */
   async seal(content: unknown): Promise<string> {
     const plaintext = Secret.fromText(Buffer.from(JSON.stringify(content)).toString('base64'));
     try {
@@ -124,7 +132,10 @@ export class IdempotencyStore {
     }
   }
 
-  /** What `seal` was given. @throws QuorateError as `refusal`. */
+  /**
+   * Decrypts the output of `seal`.
+   * @throws QuorateError as `toResponseError`.
+   */
   async unseal(box: string): Promise<ResponseFields> {
     const path = `${STORE.transit}/decrypt/${this.#entity}`;
     const reply = await this.#caller.request('POST', path, { ciphertext: box }, { repeatable: true });

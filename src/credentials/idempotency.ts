@@ -20,7 +20,7 @@ export class IdempotencyKey {
     this.#open = open;
   }
 
-  /** @param names the key and its purpose. They decide the entry's path, so their order and form are a stored format. */
+  /** @param names the key and its purpose. They determine the entry's path, so their order and form must not change. */
   static at(session: VaultRequester, names: readonly string[], hint?: string): IdempotencyKey {
     return new IdempotencyKey(() => IdempotencyStore.open(session, names, hint));
   }
@@ -36,8 +36,9 @@ export class IdempotencyKey {
   }
 
   /**
-   * Reads and decrypts the entry. Another job's claim is waited for until it has not changed for `waitMs`.
-   * @returns undefined if nothing is stored. @throws QuorateError `cancelled`; as the store.
+   * Reads and decrypts the entry. Waits for another job's claim until the entry has been unchanged for `waitMs`.
+   * @returns undefined if nothing is stored.
+   * @throws QuorateError `cancelled`, or an `IdempotencyStore` error.
    */
   async read(
     waitMs = 0,
@@ -60,7 +61,11 @@ export class IdempotencyKey {
     return { state: entry.state, claim: entry.claim, content: await store.unseal(entry.box) };
   }
 
-  /** @returns the new entry's random ID, or undefined if another job wrote first. @throws QuorateError as the store. */
+  /**
+   * Writes the entry.
+   * @returns its new random ID, or undefined if another job wrote first.
+   * @throws QuorateError as `IdempotencyStore`.
+   */
   async write(state: IdempotencyEntry['state'], content?: object): Promise<string | undefined> {
     const store = (this.#store ??= await this.#open());
     const claim = randomBytes(16).toString('hex');
@@ -82,16 +87,19 @@ export interface CredentialIssuanceAttempt<T> {
   readonly content?: object | undefined;
   /** @param id the ID under which `content` is stored; empty if it is not. */
   issue(id: string): Promise<T>;
-  /** Called if no credential came of the claim. @returns whether anything that `issue` may have created is revoked. */
+  /**
+   * Cleans up a claim that yielded no credential.
+   * @returns whether everything that `issue` may have created is revoked.
+   */
   readonly abandon?: () => Promise<boolean>;
 }
 
-/** The steps by which one kind of credential is issued at most once for a key. */
+/** Callbacks that issue one kind of credential at most once per idempotency key. */
 export interface IdempotentIssuanceCallbacks<T> {
   /** Returns the stored credential if it is still valid. */
   restore(content: ResponseFields): Promise<T | undefined>;
   claim(): CredentialIssuanceAttempt<T> | Promise<CredentialIssuanceAttempt<T>>;
-  /** Handles the claim of another job: either continues it, or revokes its remains and returns undefined. */
+  /** Handles another job's claim: either continues it, or revokes its leftovers and returns undefined. */
   readonly takeOver?: (content: ResponseFields) => Promise<CredentialIssuanceAttempt<T> | undefined>;
   /** The time to wait for another job before taking over its claim. Default 0. */
   readonly claimWaitMs?: number;

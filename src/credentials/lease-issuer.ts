@@ -22,7 +22,7 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
   context: CredentialProviderContext,
 ): (options: CredentialIssueOptions) => Promise<ActiveLease<T>> {
   const { key, tokenRole } = engine;
-  // A repeated job can only find a credential that has outlived the first one.
+  // With an idempotency key, the token must outlive this job so that a rerun can reuse the credential.
   const ttlMs = context.tokenTtlMs ?? (key === undefined ? DEFAULT_TOKEN_TTL_MS : MAX_TOKEN_TTL_MS);
   let lastLease: string | undefined;
   let lastLogin: AutoRenewedToken | undefined;
@@ -98,8 +98,8 @@ async function resumeLease({ session }: LeaseOwnerToken, lease: Lease, options: 
 }
 
 /**
- * Logs in for a replacement. A lease ends with its token, so that token has to outlive the old lease.
- * @param last the login of the old lease.
+ * Logs in to issue a replacement credential. A lease expires with its token, so the token must outlive the old lease.
+ * @param last the token of the old lease.
  */
 async function logInForReplacement(
   jobLogin: JobVaultLogin,
@@ -109,7 +109,7 @@ async function logInForReplacement(
 ): Promise<AutoRenewedToken> {
   let denial: QuorateError | undefined;
   const login = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
-    // A secret ID or an ID token may be valid once, while its token can be renewed for much longer.
+    // A secret ID or an ID token may be single-use, while the Vault token from it can be renewed for much longer.
     if (!isQuorateError(error) || error.exit !== EXIT.denied) throw error;
     denial = error;
     return jobLogin.current.retain();
@@ -118,7 +118,7 @@ async function logInForReplacement(
   try {
     const { ttlMs, isFinal } = await login.renewToken(options);
     const expiresAt = Date.now() + ttlMs;
-    // The token is the old lease's own if it ends at the same, final time.
+    // A token that expires at the same final time as `last` is taken to be the old lease's token.
     if (!isFinal && Math.abs(expiresAt - (last?.expiresAt ?? Infinity)) > LEASE_TTL_ROUNDING_MS) return login;
     login.renewer.stop(expiresAt);
     if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + LEASE_TTL_ROUNDING_MS)) return login;
@@ -126,7 +126,7 @@ async function logInForReplacement(
       denial ??
       new QuorateError(
         'denied',
-        "a new credential would not last longer, because quorate's Vault token expires no later than the current one",
+        "a new credential would not last longer, because quorate's Vault token expires no later than the current credential",
         {
           hint: 'Use --login so that quorate can log in again, or keep a fresh Vault token in the token file.',
         },

@@ -8,7 +8,7 @@ import { isGatewayError } from '../vault/http/retry-transient.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 
 export interface Lease {
-  /** Empty if the reply had no lease. */
+  /** Empty if the response had no lease. */
   readonly id: string;
   /** Seconds, at issuance or at the last renewal. */
   readonly ttl: number;
@@ -33,7 +33,7 @@ interface LeaseRequest {
   readonly body?: object;
   /** The role or path, for messages. */
   readonly role: string;
-  /** Explains how to find a credential whose reply was lost. */
+  /** A hint on how to find a credential whose response was lost. */
   readonly lostHint?: string;
 }
 
@@ -41,9 +41,9 @@ const LOST_HINT =
   'If a credential was created, it stays valid until it expires, or until the requesting token expires or is revoked.';
 
 /**
- * Requests a dynamic secret. The request is sent once, because each one creates another secret.
- * @throws QuorateError `credential-reply-lost` if the request was sent and the server's reply did not arrive, also after a
- *   cancellation; `cancelled` before that.
+ * Requests a dynamic secret. The request is never retried, because each one creates another secret.
+ * @throws QuorateError `credential-reply-lost` if the request was sent but no response arrived, even after a
+ * cancellation; `cancelled` if it was cancelled before being sent.
  */
 export async function requestLease(
   session: VaultRequester,
@@ -130,7 +130,10 @@ export function leaseRequestError(operation: 'renew' | 'lookup' | 'revoke', repl
   return toResponseError('the server', `POST ${path}`, reply, hint);
 }
 
-/** A look-up says `invalid lease`, a renewal `lease not found` or `lease expired` (OpenBao 2.7.2, Vault 2.0.1). */
+/**
+ * Reports whether the lease is unknown. A lookup returns `invalid lease`, a renewal `lease not found` or `lease
+ * expired` (OpenBao 2.7.2, Vault 2.0.1).
+ */
 function isUnknownLease({ status, errors }: VaultResponse): boolean {
   return status === 400 && errors.some((line) => /invalid lease|lease not found|lease expired/i.test(line));
 }

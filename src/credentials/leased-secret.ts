@@ -12,7 +12,7 @@ import { revokeLease } from './revoke.ts';
 export interface LeasedSecretSource<T extends { readonly lease: Lease }> {
   /** Sends the request with `requestLease`. @throws QuorateError. */
   request(session: VaultTokenSession, options: VaultRequestOptions): Promise<T>;
-  /** Returns the members that an idempotency key stores besides `token` and `lease`. */
+  /** Returns the fields that an idempotency entry stores besides `token` and `lease`. */
   serialize(secret: T): object;
   deserialize(content: ResponseFields, lease: Lease): T | undefined;
   /** False if the request may have effects that revoking its token does not undo. Default true. */
@@ -21,7 +21,7 @@ export interface LeasedSecretSource<T extends { readonly lease: Lease }> {
 
 export interface LeasedSecret<T> {
   readonly secret: T;
-  /** Undefined for a stored secret that the login itself owns. */
+  /** Undefined for a stored secret that the login token owns. */
   readonly token: LeaseOwnerToken | undefined;
   /** Whether an earlier run issued it. */
   readonly isRestored: boolean;
@@ -36,7 +36,7 @@ interface LeaseIssuance {
   readonly options: VaultRequestOptions;
 }
 
-/** A job that holds a claim for longer counts as dead. */
+/** A job that holds a claim for longer than this is presumed to have crashed. */
 export const IDEMPOTENCY_LOCK_WAIT_MS = 20_000;
 const DISCARD_TIMEOUT_MS = 10_000;
 
@@ -101,17 +101,17 @@ export function loadStoredChildToken(
 }
 
 /**
- * Revokes the token of a dead job's claim, and with it any secret that the job requested.
- * @throws QuorateError `idempotency-busy` if the token is not known to be revoked.
+ * Revokes the token in a crashed job's claim, and with it any secret that the job requested.
+ * @throws QuorateError `idempotency-busy` if the revocation is not confirmed.
  */
 export async function revokeTokenLeftByCrashedJob(session: VaultTokenSession, content: ResponseFields): Promise<void> {
   const token = loadStoredChildToken(session, content);
   if (token === undefined || (await revokeAndWipeLeaseToken(token))) return;
   throw new QuorateError(
     'idempotency-busy',
-    'another job left a credential for this idempotency key, and revoking it failed',
+    'could not revoke the token of an unfinished job that used the same idempotency key',
     {
-      hint: "Run the command again: the other job's token must be revoked before a new credential is issued.",
+      hint: "Run the command again to retry. No new credential is issued until the unfinished job's token is revoked.",
     },
   );
 }

@@ -10,7 +10,7 @@ import {
 } from '../vault/auth/token-lifecycle.ts';
 import { TokenOrLeaseRenewer } from './token-and-lease-renewer.ts';
 
-/** Jobs that end sooner need no renewal. */
+/** The delay before the first renewal, so that shorter jobs send no renewal request. */
 const FIRST_RENEWAL_MS = 1_000;
 
 /** Logs in, or reads a supplied token again: an agent may have replaced it. */
@@ -40,7 +40,7 @@ export class AutoRenewedToken {
     });
   }
 
-  /** The time at which the token's leases end with it; Infinity while renewals extend it. */
+  /** The time at which the token and its leases expire, or Infinity while renewals still extend it. */
   get expiresAt(): number {
     return this.renewer.isCapped ? this.renewer.expiresAt : Infinity;
   }
@@ -48,7 +48,7 @@ export class AutoRenewedToken {
   /** @throws QuorateError as `renewOwnToken`, except `denied`. */
   renewToken(options: VaultRequestOptions): Promise<RenewalResult> {
     return renewOwnToken(this.session, undefined, options).catch((error: unknown) => {
-      // Without the default policy a token cannot learn its expiry. Its next use will show it.
+      // Without the default policy, a token cannot learn its expiry. An expired token is detected at its next use.
       if (isQuorateError(error, 'denied')) return { ttlMs: Infinity, isFinal: true };
       throw error;
     });
@@ -75,7 +75,7 @@ export class AutoRenewedToken {
 
 /** The authentication of one run, which lasts as long as the program. */
 export class JobVaultLogin {
-  /** Logs in again when the server rejects the token. */
+  /** A session that logs in again when the server rejects the token. */
   readonly session: VaultTokenSession;
   readonly #logins: Reauthenticator<AutoRenewedToken>;
   readonly #logIn: LogIn;

@@ -1,18 +1,18 @@
 import { QuorateError } from '../core/errors.ts';
 import { VARIABLE_NAME_PATTERN } from './parse-secret-references.ts';
 
-/** A role of a secrets engine, and what is asked of it. */
+/** A secrets engine role and the settings for a credential request. */
 export interface SecretsEngineRoleRequest {
   readonly mount: string;
   readonly role: string;
-  /** Each may be given several times. */
+  /** The values of each setting. A setting may be repeated. */
   readonly settings: ReadonlyMap<string, readonly string[]>;
 }
 
 interface RoleOptionSyntax {
-  /** Such as `--cert`. */
+  /** The option's name, such as `--cert`. */
   readonly option: string;
-  /** Where the role has no mount in front of it. */
+  /** The default mount, for a role given without one. */
   readonly mount: string;
   readonly settings: readonly string[];
   /** The settings that may be given several times. */
@@ -20,7 +20,10 @@ interface RoleOptionSyntax {
   readonly example: string;
 }
 
-/** `web,common-name=app.internal,ttl=1h`, or `team/pki/web,...`: as `--login` has it. @throws QuorateError `usage`. */
+/**
+ * Parses `web,common-name=app.internal,ttl=1h` or `team/pki/web,...`, the same syntax as `--login`.
+ * @throws QuorateError `usage`.
+ */
 export function parseRoleOption(
   text: string,
   { option, mount: usual, settings: known, lists = [], example }: RoleOptionSyntax,
@@ -49,7 +52,7 @@ export function parseRoleOption(
   return { mount, role, settings };
 }
 
-/** A `target` keeps its commas, which separate PostgreSQL hosts. */
+/** Splits at commas, except within a `target` value, where they separate PostgreSQL hosts. */
 function splitAtCommas(text: string): readonly string[] {
   return text.split(/,(?=[a-z-]+=)/).flatMap((part) => (part.startsWith('target=') ? [part] : part.split(',')));
 }

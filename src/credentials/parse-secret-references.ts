@@ -1,24 +1,24 @@
 import { QuorateError } from '../core/errors.ts';
 import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 
-/** Names one field of a secret, or all of its fields, and says how the program gets them. */
+/** Selects one field or all fields of a secret, and specifies how they are passed to the program. */
 export interface SecretFieldSelector {
   readonly path: string;
   readonly field: string | undefined;
-  /** The variable; by default it is derived from the field. */
+  /** The variable name. By default it is derived from the field name. */
   readonly name: string | undefined;
   /** A version of a KV secret; by default the latest. */
   readonly version?: number;
-  /** Put in front of derived names. */
+  /** A prefix for derived variable names. */
   readonly prefix?: string;
   /** Whether derived names keep the field's spelling. */
   readonly keepsNames?: true;
   readonly isBase64?: true;
-  /** Whether the variable names a private file with the value. */
+  /** Whether the variable holds the path of a private file that contains the value. */
   readonly isFile?: true;
 }
 
-/** A field within the value of a variable. */
+/** A reference to a secret's field within a variable's value. */
 export type SecretReference = SecretFieldSelector & { readonly field: string };
 
 /** The value of a variable, as text and references. */
@@ -40,7 +40,10 @@ const SETTINGS: Readonly<Record<string, (value: string) => Settings | undefined>
 const SETTINGS_HINT =
   'Valid settings after the path are version=N, prefix=NAME_, names=keep, decode=base64 and as=file.';
 
-/** Splits known settings off the end. Any other comma belongs to the path or the field. Undefined for an invalid value. */
+/**
+ * Splits known settings off the end of `text`. Any other comma belongs to the path or the field. Returns undefined if a
+ * setting is invalid or repeated.
+ */
 function splitSettings(text: string): readonly [rest: string, settings: Settings] | undefined {
   const parts = text.split(',');
   let settings: Settings = {};
@@ -108,15 +111,15 @@ export function parseSecretSelector(text: string, option = '--kv'): SecretFieldS
   return { path, field, name, ...settings };
 }
 
-/** Parameters may be confidential, so messages leave them out. */
+/** Removes the query from a path for use in messages, because parameters may be confidential. */
 export const stripQueryString = (path: string): string => path.split('?', 1)[0] ?? '';
 
 const isPath = (path: string): boolean =>
   path.split('/').length > 1 && path.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part));
 
 /**
- * Replaces `$NAME` and `${NAME}` in a path. An unset name stays as it is, because `$` is valid in a path.
- * @throws QuorateError `usage` if a value is empty, or would lead out of the path.
+ * Replaces `$NAME` and `${NAME}` in a path. An unset variable is left unchanged, because `$` is valid in a path.
+ * @throws QuorateError `usage` if a value is empty, or would escape the path.
  */
 export function expandPathVariables<S extends SecretFieldSelector>(
   selector: S,

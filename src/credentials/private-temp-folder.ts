@@ -8,20 +8,20 @@ import { replaceFile } from '../core/files/files.ts';
 import { isTmpfs, SHARED_MEMORY_FOLDER } from '../core/platform/memory.ts';
 
 const PREFIX = 'quorate-exec-';
-/** A run that has just made its folder has not yet locked it. */
+/** Newer folders are never treated as stale: a run that has just created its folder has not locked it yet. */
 const MIN_STALE_FOLDER_AGE_MS = 60_000;
 
 /**
- * Holds a lock on the folder as long as quorate lives, whose end closes its standard input, and then removes it: a process
- * that is killed removes nothing. It waits for the lock, as whoever
- * looks whether it is held has it for a moment. macOS has no flock: there, it writes its PID into the lock file.
+ * Locks the folder until quorate exits, which closes the script's standard input, and then removes the folder. A killed
+ * quorate could not remove it. The script waits for the lock, because a check for stale folders holds it briefly. macOS
+ * has no flock, so there the script writes its PID to the lock file.
  */
 const LOCK_AND_CLEANUP_SCRIPT = 'exec 9>"$0/lock" && { flock 9 || echo $$ >&9; }; cat >/dev/null; rm -rf -- "$0"';
-/** Removes a folder that nobody holds any more: its warden was killed too. */
+/** Removes a folder that is no longer locked, because its cleanup script was killed too. */
 const REMOVE_STALE_FOLDER_SCRIPT =
   'exec 9>>"$0/lock" && if read -r pid <"$0/lock"; then ! kill -0 "$pid"; else flock -n 9; fi && rm -rf -- "$0"';
 
-/** A folder of mode 0700 for what only the program may read; in memory where the system has such a place. */
+/** A folder with mode 0700 for the program's secret files, on a tmpfs if the system has one. */
 export class PrivateFolder {
   readonly path: string;
   readonly #release: () => void;
@@ -33,8 +33,8 @@ export class PrivateFolder {
   }
 
   /**
-   * Removes what killed runs of the same user have left as well.
-   * @param warn is called if the system has no folder in memory.
+   * Creates the folder, and removes stale folders left by the same user's killed runs.
+   * @param warn is called if no tmpfs is available.
    * @throws QuorateError `file-invalid`.
    */
   static async make(
@@ -62,7 +62,7 @@ export class PrivateFolder {
   }
 
   /**
-   * Writes files of mode 0600 into a reserved folder, and replaces its earlier files in one step.
+   * Writes files with mode 0600 to a reserved path, atomically replacing its earlier files.
    * @throws QuorateError `file-missing`, `file-invalid`.
    */
   async write(place: string, files: Readonly<Record<string, string | Uint8Array>>): Promise<void> {
@@ -71,7 +71,7 @@ export class PrivateFolder {
       for (const [file, text] of Object.entries(files)) await replaceFile(join(next, file), text);
       await symlink(next, `${next}.link`);
       await rename(`${next}.link`, place);
-      // Whoever has opened the old ones keeps them.
+      // A process that has the old files open can still read them.
       for (const other of await readdir(this.path)) {
         const path = join(this.path, other);
         if (path.startsWith(`${place}.`) && path !== next) await rm(path, { recursive: true, force: true });
@@ -88,7 +88,7 @@ export class PrivateFolder {
 }
 
 function run(script: string, folder: string): ReturnType<typeof spawn> {
-  // In a session of its own: what a terminal or a killed group is sent does not reach it.
+  // Detached into a separate session, so that signals from the terminal or to quorate's process group do not reach it.
   const child = spawn('sh', ['-c', script, folder], { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env: {} });
   child.on('error', () => undefined);
   child.stdin.on('error', () => undefined);
@@ -98,7 +98,7 @@ function run(script: string, folder: string): ReturnType<typeof spawn> {
 }
 
 async function removeStaleFolders(base: string, own: string): Promise<void> {
-  // Not from userInfo(), which fails for a user without an entry in /etc/passwd, as containers have.
+  // userInfo() fails for a user without an entry in /etc/passwd, which is common in containers.
   const uid = process.getuid?.();
   for (const name of await readdir(base).catch(() => [])) {
     const path = join(base, name);

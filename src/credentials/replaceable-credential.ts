@@ -16,7 +16,7 @@ export interface CredentialReplacementPolicy {
   /** Sent to the program after a credential was replaced in place. */
   readonly reloadSignal?: NodeJS.Signals | undefined;
   readonly drainMs?: number | undefined;
-  /** The interval at which the server is asked for changes and revocations. */
+  /** The interval for polling the server for changes and revocations. */
   readonly checkIntervalMs: number;
 }
 
@@ -42,9 +42,9 @@ interface SlotOptions {
 const MAX_DEFAULT_DRAIN_MS = 30_000;
 const MAX_REPORTED_REVOCATIONS = 100;
 const BACKOFF = { firstDelayMs: 1_000, maxDelayMs: 30_000 };
-/** The program has no valid credential, so the end of an outage has to be noticed soon. */
+/** The backoff while the program has no valid credential. It is shorter, to detect the end of an outage sooner. */
 const EXPIRED_BACKOFF = { ...BACKOFF, maxDelayMs: 5_000 };
-/** Limits the rate of issuance, whatever lifetimes a server hands out. */
+/** Limits the rate of issuance, however short the lifetimes that the server returns. */
 const MIN_REPLACEMENT_INTERVAL_MS = 1_000;
 const SLOW_ATTEMPT_MS = 5_000;
 /** Leaves time to revoke a lease before the server does. */
@@ -80,7 +80,7 @@ export class ReplaceableCredential {
     return this.state === 'revoked' ? 0 : this.credential.lifetime.expiresAt;
   }
 
-  /** The way in which an expiring credential is replaced, if it is. */
+  /** How the credential is replaced before it expires, or undefined if it is not replaced. */
   get replacement(): 'in-place' | 'restart' | undefined {
     const { onExpiry, reloadSignal } = this.#options.policy;
     const { delivery } = this.credential;
@@ -89,10 +89,10 @@ export class ReplaceableCredential {
     return onExpiry === 'restart' ? 'restart' : undefined;
   }
 
-  /** The time at which the program is told that the credential will expire without a replacement. */
+  /** The time at which to start stopping the program if the credential will expire without a replacement. */
   get drainsAt(): number {
     const { ttlMs } = this.credential.lifetime;
-    // A credential that is renewed at half of its TTL never has much less than that left.
+    // A credential renewed at half its TTL always has about half left, so the drain period must be shorter than that.
     const drainMs = Math.min(this.#options.policy.drainMs ?? Math.min(MAX_DEFAULT_DRAIN_MS, ttlMs / 4), 0.4 * ttlMs);
     return this.#before(drainMs);
   }
@@ -103,7 +103,7 @@ export class ReplaceableCredential {
     return this.replacement === undefined ? Infinity : Math.max(this.#notBefore, this.#before(this.#leadMs));
   }
 
-  /** Whether the credential would cause another restart soon, so that it joins a restart that happens now. */
+  /** Whether the credential would soon cause another restart, and so should be replaced in the current restart. */
   get isNearlyDue(): boolean {
     const nearMs = this.#leadMs + 0.1 * this.credential.lifetime.ttlMs;
     return this.replacement === 'restart' && this.#options.clock.now() >= this.#before(nearMs);
@@ -134,7 +134,10 @@ export class ReplaceableCredential {
     return `the credential for ${name} ${remainingMs > 0 ? `expires in ${formatDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
   }
 
-  /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
+  /**
+   * Issues the replacement.
+   * @returns undefined if none is needed or available. Throws only on a bug.
+   */
   async issueNext(signal: AbortSignal): Promise<JobCredential | undefined> {
     this.#attemptStartedAt = this.#options.clock.now();
     try {
@@ -147,7 +150,7 @@ export class ReplaceableCredential {
   async #renewOrIssue(signal: AbortSignal): Promise<JobCredential | undefined> {
     const { clock } = this.#options;
     if (this.state === 'current') {
-      // After an outage a renewal may succeed, and make the replacement needless.
+      // After an outage a renewal may succeed, which makes the replacement unnecessary.
       await this.credential.lifetime.renew?.();
       if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
         this.#failures = 0;
@@ -155,12 +158,12 @@ export class ReplaceableCredential {
       }
     }
     try {
-      // A server that hangs must not use up the time in which another one becomes active.
+      // Use a short timeout, so that a hung server does not use up the time available for a failover.
       const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
       const next = await this.#provider({ signal, timeout, previous: { expiresAt: this.expiresAt } });
       if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
-      this.reject(next, 'the replacement that the server issued expires no later than the current credential');
-      // The limit is that of a CA or a role, which an immediate retry would not change.
+      this.reject(next, 'the newly issued credential would not last longer than the current one');
+      // A CA or a role limits the expiry, so an immediate retry would not help.
       this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
     } catch (error) {
       rethrowUnlessQuorateError(error);
@@ -175,7 +178,10 @@ export class ReplaceableCredential {
     return undefined;
   }
 
-  /** Revokes a replacement that the program did not get. @param cause schedules a retry. */
+  /**
+   * Revokes a replacement that was not delivered to the program.
+   * @param cause if given, is reported, and a retry is scheduled.
+   */
   reject(next: JobCredential, cause?: string): void {
     this.#retire(next, 0);
     if (cause !== undefined) this.#fail(cause);
@@ -251,14 +257,15 @@ export class ReplaceableCredential {
 
   #record(revocation: RevocationResult): void {
     if (this.#revocations.push(revocation) <= MAX_REPORTED_REVOCATIONS) return;
-    // Failures are kept. Of credentials that only expire, at least the latest are, so the receipt stays unproved.
+    // Never drop failures. Drop `proved` entries first and keep the latest `expires` ones, so the receipt stays
+    // unproved.
     const oldest = (wanted: RevocationResult['state']): number =>
       this.#revocations.findIndex(({ state }) => state === wanted);
     const index = oldest('proved') >= 0 ? oldest('proved') : oldest('expires');
     if (index >= 0) this.#omitted += this.#revocations.splice(index, 1).length;
   }
 
-  /** Revokes the current credential and all earlier ones. Throws only bugs. */
+  /** Revokes the current credential and all earlier ones. Throws only on a bug. */
   async end(program: ChildJobExit | undefined): Promise<CredentialRevocationReport> {
     this.#checking.abort();
     this.#ending.abort();

@@ -7,18 +7,18 @@ import type { RevocationResult } from './credential.ts';
 import { leaseRequestError, lookUpLease } from './lease.ts';
 
 export interface RevokeRetryOptions {
-  /** The time for all attempts together. */
+  /** The total timeout for all attempts. */
   readonly timeoutMs: number;
   readonly onError?: ((error: QuorateError) => void) | undefined;
 }
 
-/** A backend may hang, and the next attempt may find it responding. */
+/** Limits each request, because a backend that hangs may respond to the next attempt. */
 const MAX_REQUEST_MS = 15_000;
 const MIN_REQUEST_MS = 1_000;
 
 /**
- * Repeats a revocation until it is verified, cannot succeed, or the time is over. Throws only bugs.
- * @param attempt revokes and verifies; throws QuorateError if the credential is not known to be revoked.
+ * Retries a revocation until it is verified, fails permanently, or times out. Throws only on a bug.
+ * @param attempt revokes and verifies; throws QuorateError if the revocation is not confirmed.
  */
 export async function revokeAndVerify<T>(
   attempt: (options: VaultRequestOptions) => Promise<T>,
@@ -79,13 +79,13 @@ export interface ConfirmedLeaseRevocation {
 }
 
 export interface LeaseRevocationFailure {
-  /** `refused`: the backend keeps refusing. `denied`: no token may revoke the lease. `late`: the time is over. */
+  /** `refused`: the backend keeps refusing. `denied`: no token may revoke the lease. `late`: the timeout expired. */
   readonly why: 'refused' | 'denied' | 'late';
   readonly error: QuorateError;
 }
 
 export interface LeaseRevokeOptions extends RevokeRetryOptions {
-  /** Recognises the error of a backend that will refuse again. */
+  /** Reports whether a backend error is permanent. */
   readonly isRefusal?: ((message: string) => boolean) | undefined;
 }
 
@@ -93,8 +93,8 @@ const MAX_REFUSALS = 2;
 const QUEUE_TIMEOUT_MS = 2_000;
 
 /**
- * Revokes a lease synchronously, and verifies that the server no longer has it. Throws only bugs.
- * @param sessions are tried in turn: the lease's own token may have ended, and the lease with it.
+ * Revokes a lease synchronously, and verifies that the server no longer has it. Throws only on a bug.
+ * @param sessions are tried in order, because the lease's token may already be invalid, and the lease with it.
  */
 export async function revokeLease(
   sessions: readonly VaultRequester[],
@@ -125,7 +125,7 @@ export async function revokeLease(
   if ('result' in outcome) return { at: new Date().toISOString(), tries: outcome.tries };
   const { error } = outcome;
   if (error.code === 'server-error') {
-    // The server then retries by itself for some minutes, and lists the lease as overdue.
+    // Queue an asynchronous revocation. The server retries it for some minutes, and lists the lease as overdue.
     const options = { timeout: QUEUE_TIMEOUT_MS, repeatable: true };
     await permitted
       ?.request(...apiCall('revokeLease'), { lease_id: id, sync: false }, options)
@@ -136,7 +136,7 @@ export async function revokeLease(
 
 async function revokeLeaseOnce(session: VaultRequester, id: string, options: VaultRequestOptions): Promise<void> {
   const reply = await session.request(...apiCall('revokeLease'), { lease_id: id, sync: true }, options);
-  // The look-up decides, whatever the reply was.
+  // The lookup decides the outcome, regardless of the revocation's response.
   if ((await lookUpLease(session, id, options)) === undefined) return;
   if (reply.status >= 400) throw leaseRequestError('revoke', reply);
   throw new QuorateError('server-error', 'the server accepted the revocation, but still has the lease');
@@ -145,7 +145,7 @@ async function revokeLeaseOnce(session: VaultRequester, id: string, options: Vau
 /** The server revokes a token's leases in the background, and backs off for longer than this after a failure. */
 const BACKGROUND_REVOCATION_MS = 10_000;
 
-/** Waits until the server has revoked the lease of a revoked token. Throws only bugs. */
+/** Waits until the server has revoked the lease of a revoked token. Throws only on a bug. */
 export async function awaitLeaseRevoked(
   session: VaultRequester,
   id: string,

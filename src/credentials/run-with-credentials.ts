@@ -18,16 +18,19 @@ type StartJob = (guard: OrphanGuard) => Promise<ChildJob>;
 export interface CredentialRunRequest {
   readonly providers: readonly CredentialProvider[];
   readonly policy: CredentialReplacementPolicy;
-  /** Checks that the program can be given these credentials. @returns a function that starts it. */
+  /**
+   * Checks that these credentials can be passed to the program.
+   * @returns a function that starts the program.
+   */
   readonly prepare: (credentials: readonly JobCredential[]) => Promise<StartJob>;
   /** Called before the program can see the values. */
   readonly mask: (secrets: readonly string[]) => Promise<void>;
-  /** Runs after the program has exited, while signals are still passed on. */
+  /** Runs after the program has exited, while signals are still forwarded. */
   readonly afterExit?: ((job: ChildJob, end: ChildJobExit) => Promise<void>) | undefined;
   readonly takeSignals: (handler: (signal: NodeJS.Signals) => void) => () => void;
   /** Aborted by a signal before the program starts, and when the run ends. */
   readonly cancelling: AbortController;
-  /** The time after a stop signal at which the program is killed, if quorate itself will be killed soon after. */
+  /** The delay between a stop signal and killing the program. Set if quorate itself will be killed soon afterwards. */
   readonly killAfterMs?: number | undefined;
   readonly warn: (text: string) => void;
   readonly say: (text: string) => void;
@@ -37,17 +40,17 @@ export interface CredentialRunResult {
   readonly program: ChildJobExit;
   /** RFC 3339. */
   readonly ended: string;
-  /** In the order of the providers. */
+  /** One report per provider, in the same order. */
   readonly reports: readonly CredentialRevocationReport[];
 }
 
-/** Renewals move expiry times without notice, so the schedule is read again at this interval. */
+/** The interval for rereading the schedule, because renewals change expiry times without notification. */
 const TICK_MS = 1_000;
 
 /**
- * Issues credentials, runs a program with them, replaces them as the policy says, and revokes them in every case.
- * @throws QuorateError as the providers and `prepare`; `cancelled`; `lease-unrevoked` if the run failed and a revocation
- *   was not confirmed either.
+ * Issues credentials, runs a program with them, replaces them according to the policy, and always revokes them.
+ * @throws QuorateError as the providers and `prepare`; `cancelled`; `lease-unrevoked` if the run failed and a
+ * revocation was not confirmed either.
  */
 export function runWithCredentials(request: CredentialRunRequest): Promise<CredentialRunResult> {
   return new Runner(request).run();
@@ -61,7 +64,7 @@ interface Replacement {
 class Runner {
   readonly #request: CredentialRunRequest;
   readonly #slots: ReplaceableCredential[] = [];
-  /** Aborted when the program has exited for good, or is being terminated. */
+  /** Aborted when the program has exited and will not be restarted, or is being terminated. */
   readonly #ending = new AbortController();
   readonly #earlySignals: NodeJS.Signals[] = [];
   #waking = new AbortController();
@@ -125,7 +128,10 @@ class Runner {
     });
   }
 
-  /** One failure does not interrupt the other requests: a credential can only be revoked once its reply has arrived. */
+  /**
+   * Issues all credentials. A failure does not cancel the other requests, because a credential can be revoked only
+   * after its response has arrived.
+   */
   async #issueAll(): Promise<void> {
     const { providers, policy, cancelling, warn } = this.#request;
     const wake = (): void => {
@@ -167,7 +173,7 @@ class Runner {
 
   async #install(credentials: readonly JobCredential[]): Promise<void> {
     await this.#request.mask(credentials.flatMap(({ secrets }) => secrets));
-    // Nothing may still be writing files when a failure leads to their removal.
+    // Wait for all writes, so that none is still running when a failure causes the files to be removed.
     const outcomes = await Promise.allSettled(credentials.map(async (credential) => credential.install?.()));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
@@ -193,7 +199,10 @@ class Runner {
     return program;
   }
 
-  /** @returns the program's last start, once it has exited. */
+  /**
+   * Replaces credentials until the program exits or is being terminated.
+   * @returns the last instance of the program.
+   */
   async #supervise(first: SupervisedProgram): Promise<SupervisedProgram> {
     let program = first;
     // A separate loop, because a replacement may wait for a server for longer than a credential lasts.
@@ -231,7 +240,10 @@ class Runner {
     return hasNewVariables || onExpiry !== 'replace';
   }
 
-  /** @returns the program's latest start. */
+  /**
+   * Replaces the credentials that are due, in place or by a restart.
+   * @returns the current instance of the program.
+   */
   async #replace(program: SupervisedProgram, due: readonly ReplaceableCredential[]): Promise<SupervisedProgram> {
     const issued = await this.#issueNext(due);
     if (!issued.some((one) => this.#needsRestart(one))) {
@@ -240,7 +252,7 @@ class Runner {
     }
     const joining = await this.#issueNext(this.#slots.filter((slot) => !due.includes(slot) && slot.isNearlyDue));
     const replacements = [...issued, ...joining];
-    // A value that cannot be passed on must not stop a working service.
+    // Prepare before stopping the program: a value that cannot be passed to it must not stop a working service.
     const startJob = await this.#attempt(replacements, () => this.#prepare(replacements));
     return startJob === undefined ? program : this.#restart(program, replacements, startJob);
   }
@@ -266,7 +278,7 @@ class Runner {
   ): Promise<SupervisedProgram> {
     this.#isRestarting = true;
     const expiresAt = Math.min(...replacements.map(({ slot }) => slot.expiresAt));
-    // A credential that has already ended is no reason to cut a graceful shutdown short.
+    // If a credential has already expired, allow the full grace period for the shutdown.
     const deadline = expiresAt > Date.now() ? expiresAt - MIN_KILL_DELAY_MS : Infinity;
     const killAt = Math.max(Math.min(deadline, Date.now() + STOP_GRACE_MS), Date.now() + MIN_KILL_DELAY_MS);
     program.stop(killAt, 'the program has not stopped: killing it');

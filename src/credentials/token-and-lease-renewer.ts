@@ -21,11 +21,13 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The server counts in whole seconds, so a smaller extension is rounding. */
 const MIN_EXTENSION_MS = 1_500;
 
-/** Renews a token or a lease at half of its TTL. Failures are reported and retried until the server's answer is final. */
+/**
+ * Renews a token or a lease at half of its TTL. Failures are reported and retried until the server's response is final.
+ */
 export class TokenOrLeaseRenewer {
   /** Milliseconds since 1970. */
   expiresAt: number;
-  /** Whether the expiry has stopped moving. */
+  /** Whether renewals no longer extend the expiry. */
   isCapped: boolean;
   renewals = 0;
 
@@ -46,7 +48,7 @@ export class TokenOrLeaseRenewer {
     void this.#run();
   }
 
-  /** Renews now, or joins a renewal in progress. Throws only bugs. */
+  /** Renews now, or joins a renewal in progress. Throws only on a bug. */
   renew(): Promise<void> {
     if (!this.#isActive()) return Promise.resolve();
     return (this.#pending ??= this.#attempt().finally(() => (this.#pending = undefined)));
@@ -71,7 +73,7 @@ export class TokenOrLeaseRenewer {
   async #run(): Promise<void> {
     while (this.#isActive()) {
       const delayMs = this.#dueAt - this.#clock.now();
-      // Timers stand still while a machine is suspended, and leases do not.
+      // Sleep in short steps: timers pause while the machine is suspended, but leases still expire.
       await (delayMs > 0
         ? this.#clock.sleep(Math.min(delayMs, BACKOFF.maxDelayMs), this.#stopping.signal)
         : this.renew());

@@ -1,20 +1,23 @@
-/** SQLSTATEs of faults that may pass: connection, rollback, resources, intervention, system, internal; a standby. */
+/**
+ * SQLSTATEs of transient errors: connection, rollback, resources, object state, operator intervention, system and
+ * internal errors, and a write on a standby.
+ */
 const TRANSIENT_SQLSTATES = /^(?:08|40|53|55|57|58|XX|25006)/;
 
 /**
- * Numbers of MariaDB's and MySQL's that may pass: too many connections, shutting down, lock timeouts, deadlocks,
- * interrupted statements, sessions that ended by themselves, lost connections, read-only for a while.
+ * MariaDB and MySQL codes of transient errors: too many connections, shutdown, lock timeouts, deadlocks, interrupted
+ * statements, sessions that have already ended, lost connections, and temporary read-only mode.
  */
 const TRANSIENT_MYSQL_ERRORS = new Set([
   1040, 1053, 1094, 1129, 1152, 1158, 1159, 1160, 1161, 1205, 1213, 1290, 1317, 1836, 1969, 3024,
 ]);
 
-/** MongoDB's words: its account may not do that. */
+/** MongoDB's error for an account that lacks the privilege for a command. */
 const NOT_ALLOWED = /\bnot authorized on \S+ to execute command\b/;
 
 /**
- * Whether a server's words say that the database answered, and will answer the same again: `(SQLSTATE 2BP01)` of
- * PostgreSQL, `Error 1396 (HY000)` of MariaDB and MySQL, as the servers' drivers write them.
+ * Reports whether a Vault error contains a database error that a retry would not fix. Vault's drivers write these as
+ * `(SQLSTATE 2BP01)` for PostgreSQL, and `Error 1396 (HY000)` for MariaDB and MySQL.
  */
 export function isPermanentDatabaseError(text: string): boolean {
   if (NOT_ALLOWED.test(text)) return true;
@@ -25,8 +28,8 @@ export function isPermanentDatabaseError(text: string): boolean {
 }
 
 /**
- * Whether the database refuses the account that the server logs in with: PostgreSQL's class 28, and what the others call
- * access denied, as the server passes them on.
+ * Reports whether the database rejected the account that Vault logs in with: SQLSTATE class 28 in PostgreSQL, or
+ * another database's access-denied error as Vault relays it.
  */
 export function isDatabaseAuthFailure({ errors }: { readonly errors: readonly string[] }): boolean {
   return errors.some((line) =>

@@ -8,24 +8,27 @@ import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { isEngineNotMounted, engineNotMountedError } from './diagnose-credential-failure.ts';
 import { readConnectionCa, type DiscoveredDatabaseAddress, parseConnectionSettings } from './database-address.ts';
 
-/** A connection of the database engine, `MOUNT/config/NAME`, as far as the server tells. */
+/** A connection of the database secrets engine, as read from `MOUNT/config/NAME`. */
 export interface DatabaseConnectionConfig {
   readonly mount: string;
   readonly name: string;
-  /** The account that the server logs in with. */
+  /** The database account that Vault logs in with. */
   readonly username: string;
-  /** Where the server reaches the database; undefined where `parseConnectionSettings` refuses it. */
+  /** The address at which Vault reaches the database, or undefined if `parseConnectionSettings` rejects it. */
   readonly target: DatabaseAddress | undefined;
-  /** In PEM: by whom the server verifies the database, where it tells. */
+  /** The PEM CA certificate with which Vault verifies the database, if Vault returns it. */
   readonly authority: string | undefined;
   readonly allowedRoles: readonly string[];
-  /** How users are named; undefined for the server's own way. */
+  /** The username template, or undefined for the plugin's default. */
   readonly usernameTemplate: string | undefined;
-  /** All that the server tells, to compare. The password is never among it. */
+  /** All settings that Vault returns, for comparison. They never include the password. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
-/** @throws QuorateError `denied`, `server-error` (no such connection), `server-response`, and as a request does. */
+/**
+ * Reads a connection.
+ * @throws QuorateError `denied`, `server-error` (no such connection), `server-response`, or a request's error.
+ */
 export async function readDatabaseConnection(
   caller: VaultSession,
   mount: string,
@@ -74,9 +77,9 @@ function parseTargetOrUndefined(
 }
 
 /**
- * The command that keeps passwords out of the log of PostgreSQL, which the server tells them in clear unless the connection
- * says otherwise (`log_statement`; observed with OpenBao 2.7.2). Undefined where there is nothing to do: other databases
- * leave them out by themselves.
+ * Returns the command that keeps passwords out of PostgreSQL's log. By default Vault sends them in plaintext, and
+ * `log_statement` logs them (observed with OpenBao 2.7.2). Returns undefined if SCRAM is already enabled, and for other
+ * databases, which redact passwords themselves.
  */
 export function getEnableScramCommand({ mount, name, target, settings }: DatabaseConnectionConfig): string | undefined {
   const { password_authentication: how } = (settings['connection_details'] ?? {}) as ResponseFields;
@@ -84,7 +87,10 @@ export function getEnableScramCommand({ mount, name, target, settings }: Databas
   return `${getVaultCliName()} write ${mount}/config/${name} password_authentication=scram-sha-256`;
 }
 
-/** A role of the connection: the first that it names, else one that the server lists. Undefined where there is none to see. */
+/**
+ * Returns a role of the connection: the first allowed role without a wildcard, or else one that the server lists.
+ * Returns undefined if none is visible.
+ */
 export async function findRoleForDatabaseConnection(
   caller: VaultSession,
   { mount, name, allowedRoles }: DatabaseConnectionConfig,
@@ -99,18 +105,18 @@ export async function findRoleForDatabaseConnection(
   return undefined;
 }
 
-/** `ok`: it has logged in afresh. `refused`: the database does not take its password (any more). */
+/** `ok`: Vault logged in again. `refused`: the database rejects Vault's password. */
 export type ConnectionResetResult = 'ok' | 'refused';
 
-/** What is written there has the peer that takes it log in to the database afresh. */
+/** Returns the path that makes the peer handling a write to it log in to the database again. */
 export const connectionResetPath = ({ mount, name }: Pick<DatabaseConnectionConfig, 'mount' | 'name'>): string =>
   `${mount}/reset/${name}`;
 
 /**
- * Has the server drop the connections that it has open, and log in afresh with the password that it holds (OpenBao
- * 2.7.2 does so at once, and says what came of it).
- * @throws QuorateError `database-unreachable`: the server cannot reach the database, or it is not up; `denied`, `sealed`,
- *   and as a request does.
+ * Makes Vault close its database connections and log in again with its stored password. OpenBao 2.7.2 does so
+ * immediately, and reports the result.
+ * @throws QuorateError `database-unreachable` if Vault cannot reach the database or it is down; `denied`, `sealed`, or
+ * a request's error.
  */
 export async function resetDatabaseConnection(
   caller: VaultSession,

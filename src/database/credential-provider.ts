@@ -38,14 +38,14 @@ export interface DatabaseCredentialSpec {
   /** Undefined if nothing needs the database's address. No credential is requested before it settles. */
   readonly target: Promise<DatabaseAddress | undefined>;
   readonly mapping: (target: DatabaseAddress | undefined) => Promise<EnvVariableToFieldMap>;
-  /** Put in front of every variable's name. */
+  /** A prefix for every variable name. */
   readonly prefix: string;
   readonly file: { readonly kind: CredentialFileKind; readonly folder: () => Promise<CredentialFolder> } | undefined;
   /** A descriptor on which the program reads the credential as JSON. */
   readonly descriptor: number | undefined;
   /** Whether the database itself has to confirm the revocation. */
   readonly prove: boolean;
-  /** The address at which quorate logs in itself, if it is known. */
+  /** Returns the address at which quorate itself logs in to the database, if it is known. */
   readonly place: () => Promise<DatabaseLoginTarget | undefined>;
   /** Receives the full report of the program's last credential. */
   readonly onReceipt?: ((receipt: DatabaseLeaseReport) => void) | undefined;
@@ -129,7 +129,7 @@ export function createDatabaseCredentialProvider(
       },
       (revokeOptions) => {
         input?.text.wipe();
-        // A credential that no program has had needs no proof from the database.
+        // A credential that was never given to a program needs no verification in the database.
         const wasUsed = isDelivered && (!revokeOptions.isLast || revokeOptions.program !== undefined);
         return revoke(active, revokeOptions, prove && wasUsed);
       },
@@ -146,7 +146,10 @@ async function prepareDelivery(
   return { variables: folder.variables(file.kind, fields), write: () => folder.write(file.kind, fields) };
 }
 
-/** An address that refuses a valid credential proves nothing by refusing a revoked one. */
+/**
+ * Checks that the valid credential can log in at the address. Otherwise a rejection after the revocation would prove
+ * nothing.
+ */
 async function assertProvable(place: DatabaseLoginTarget | undefined, credential: DatabaseCredential): Promise<void> {
   if (place === undefined)
     throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");

@@ -23,21 +23,21 @@ const SCHEMES: Readonly<Record<string, DatabaseEngine>> = {
   'mongodb+srv:': 'mongodb',
 };
 const MODES: readonly DatabaseTlsMode[] = ['disable', 'prefer', 'require', 'verify-ca', 'verify-full'];
-/** MySQL's words for them. */
+/** MySQL's names for the TLS modes. */
 const MYSQL_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'disabled': 'disable',
   'preferred': 'prefer',
   'required': 'require',
   'verify-identity': 'verify-full',
 };
-/** What else protects a connection of libpq, and is not passed on to programs; by these values nothing is asked for. */
+/** Other connection security parameters, which are not passed on to programs, and the values that leave them off. */
 const PROTECTIONS = [
   ...['channel_binding', 'gssencmode', 'require_auth', 'sslcert', 'sslcrl', 'sslcrldir', 'sslkey'],
   ...['ssl_min_protocol_version', 'sslnegotiation'],
   ...['ssl-cert', 'ssl-key', 'ssl-crl', 'ssl-crlpath', 'ssl-capath', 'ssl-cipher', 'tls-version'],
 ];
 const NOT_ASKED = ['', 'disable', 'prefer', 'postgres'];
-/** The words of Go's MySQL driver, which are in the server's connection. */
+/** The TLS modes of Go's MySQL driver, which Vault's connection uses. */
 const GO_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'true': 'verify-full',
   'false': 'disable',
@@ -45,7 +45,7 @@ const GO_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'preferred': 'prefer',
 };
 
-/** How drivers are told to choose among several hosts, and the values by which they do not. */
+/** Driver parameters for choosing among several hosts, and the values that leave them off. */
 const CHOOSING = [
   ...['load_balance_hosts', 'targetServerType', 'loadBalanceHosts'],
   ...['failover', 'loadBalanceStrategy'],
@@ -60,8 +60,9 @@ function unknown(message: string, hint = TARGET_HINT): QuorateError {
 }
 
 /**
- * Several hosts stand in the host's place, in the query, or in MySQL's brackets; JDBC's words for failover stand before
- * them. The first alone would be the wrong one after a failover, and only programs of libpq take all.
+ * Rejects a URL with several hosts, except for libpq, whose programs alone accept them all. The hosts may be in the
+ * authority, in the query or in MySQL's brackets, or follow a JDBC failover keyword. Using only the first host would be
+ * wrong after a failover.
  * @throws QuorateError `database-target-unknown`.
  */
 function assertSingleHostUrl(text: string, whose: string): void {
@@ -88,8 +89,8 @@ function unsupportedDatabaseError(): QuorateError {
 }
 
 /**
- * Where the database is, from an address without a login, as people give it.
- * @throws QuorateError `database-target-unknown`. The text is not quoted: somebody may put a password in it.
+ * Parses a user-supplied database URL without credentials.
+ * @throws QuorateError `database-target-unknown`. The error does not quote the URL, which may contain a password.
  */
 export function parseDatabaseAddress(text: string): DatabaseAddress {
   assertSingleHostUrl(text, '--target');
@@ -112,7 +113,7 @@ export function parseDatabaseAddress(text: string): DatabaseAddress {
   return fromUrl(url, engine);
 }
 
-/** From the server's own connection, `connection_url` of `MOUNT/config/NAME`. */
+/** Parses the `connection_url` of a Vault connection (`MOUNT/config/NAME`). */
 export function parseConnectionUrl(text: string): DatabaseAddress {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
   if (mysql !== undefined) return fromGo(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
@@ -124,7 +125,10 @@ export function parseConnectionUrl(text: string): DatabaseAddress {
   return fromUrl(url, engine);
 }
 
-/** Several hosts with ports of their own are in no URL but libpq's, which takes them from the query too. */
+/**
+ * Parses a URL. A libpq list of hosts and ports is not valid URL syntax, so it is moved into the query, where libpq
+ * also accepts it.
+ */
 function toUrl(text: string): URL | null {
   const [, start = '', hosts, rest = ''] =
     /^(postgres(?:ql)?:\/\/(?:[^/?#@]*@)?)([^/?#@]*,[^/?#@]*)([^]*)$/.exec(text) ?? [];
@@ -141,13 +145,13 @@ function toUrl(text: string): URL | null {
 
 function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
   if (engine === 'mongodb') return parseMongodb(url);
-  // A socket's folder is an encoded host, or stands in the query as libpq has it.
+  // A socket folder is given as a percent-encoded host, or in the query as in libpq.
   const host = url.searchParams.get('host') ?? decoded(url.hostname.replace(/^\[(.*)\]$/, '$1'));
-  // `ssl=true` is how JDBC and node-postgres ask, and means this to libpq.
+  // JDBC and node-postgres request TLS with `ssl=true`, which libpq treats as `require`.
   const unsaid = engine === 'redis' ? redisMode(url) : 'prefer';
   const asked = /^(?:false|0)?$/i.test(url.searchParams.get('ssl') ?? '') ? unsaid : 'require';
   const caFile = url.searchParams.get('sslrootcert') ?? url.searchParams.get('ssl-ca') ?? undefined;
-  // libpq 16 takes the machine's authorities with full verification only.
+  // libpq 16 allows the system's CAs only with verify-full.
   const standard = caFile === 'system' ? 'verify-full' : asked;
   const mode = (url.searchParams.get('sslmode') ?? url.searchParams.get('ssl-mode') ?? standard)
     .toLowerCase()
@@ -168,7 +172,7 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
   };
 }
 
-/** Libpq's one port is for all hosts; one that is left out is the usual one. */
+/** Parses the ports. As in libpq, a single port applies to all hosts, and an omitted port is the default. */
 function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'port' | 'ports'> {
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
   const ports = text.split(',').map((one) => (one === '' ? DEFAULT_DATABASE_PORTS[engine] : Number(one)));
@@ -177,7 +181,7 @@ function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'port'
   return ports.every((one) => one === port) ? { port } : { port, ports };
 }
 
-/** As https is to http. */
+/** Returns the TLS mode of a Redis scheme: rediss and valkeys imply TLS, as https does. */
 const redisMode = ({ protocol }: URL): DatabaseTlsMode =>
   protocol === 'rediss:' || protocol === 'valkeys:' ? 'verify-full' : 'disable';
 
@@ -197,7 +201,7 @@ function decoded(text: string): string {
 }
 
 function fromGo(at: string, path: string, query: string): DatabaseAddress {
-  // Go's driver decodes it from 1.8 on; before, names with a % stood as they are.
+  // Go's driver decodes the name since version 1.8. Before that, a % in a name was literal.
   const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decoded(path);
   const mode = new URLSearchParams(query).get('tls') ?? 'verify-full';
   const common = { engine: 'mysql', database, tls: GO_MODES[mode] ?? 'verify-full' } as const;
@@ -208,18 +212,18 @@ function fromGo(at: string, path: string, query: string): DatabaseAddress {
   return { ...common, host, port: url.port === '' ? DEFAULT_DATABASE_PORTS.mysql : Number(url.port) };
 }
 
-/** As the plugins read what somebody wrote. */
+/** Parses a boolean setting as the database plugins do. */
 const isTrue = (value: unknown): boolean => /^(?:true|t|1)$/i.test(String(value));
 
 /**
- * Where the server's own connection leads, from `MOUNT/config/NAME` as it is read. A file of the server's machine means
- * nothing on this one, and is left out.
+ * Returns the database address of a Vault connection, from the settings read at `MOUNT/config/NAME`. A CA file path is
+ * omitted, because it refers to the Vault server's machine.
  * @throws QuorateError `database-target-unknown`.
  */
 export function parseConnectionSettings(settings: ResponseFields): DatabaseAddress {
   const details = (settings['connection_details'] ?? {}) as ResponseFields;
   const { connection_url: url, host, port } = details;
-  // These plugins take the parts of an address, and so do others, of databases that quorate cannot log in to.
+  // The Redis and Valkey plugins take a host and a port. So do plugins for databases that quorate does not support.
   if (typeof host === 'string' && /redis|valkey/.test(String(settings['plugin_name']))) {
     const tls = !isTrue(details['tls']) ? 'disable' : isTrue(details['insecure_tls']) ? 'require' : 'verify-full';
     return { engine: 'redis', host, port: Number(port ?? DEFAULT_DATABASE_PORTS.redis), database: '', tls };
@@ -228,7 +232,7 @@ export function parseConnectionSettings(settings: ResponseFields): DatabaseAddre
   const { caFile: _theirs, ...target } = parseConnectionUrl(url);
   const isMongodb = target.engine === 'mongodb';
   if (isMongodb ? target.tls !== 'disable' : url.includes('://') || /[?&]tls=/.test(url)) return target;
-  // Go's drivers encrypt nothing by themselves; the plugins have them verify, where they were given a certificate.
+  // Go's drivers use no TLS by default. The plugins enable verification if they were given a certificate.
   const hasTls = [details['tls_ca'], details['tls_certificate_key']].some(
     (one) => typeof one === 'string' && one !== '',
   );
@@ -238,24 +242,26 @@ export function parseConnectionSettings(settings: ResponseFields): DatabaseAddre
   };
 }
 
-/** By whom the server verifies the database, in PEM, where it tells. */
+/** Returns the PEM CA certificate with which Vault verifies the database, if the settings include it. */
 export function readConnectionCa(settings: ResponseFields): string | undefined {
   const { tls_ca: sql, ca_cert: redis } = (settings['connection_details'] ?? {}) as ResponseFields;
   return [sql, redis].find((one): one is string => typeof one === 'string' && one !== '');
 }
 
-/** Where a database is, and by whom the server verifies it, in PEM, where it tells: a file of its own machine is none. */
+/**
+ * A database's address, and Vault's PEM CA certificate for it. The CA is undefined if it is a file on Vault's machine.
+ */
 export interface DiscoveredDatabaseAddress {
   readonly target: DatabaseAddress;
   readonly authority: string | undefined;
-  /** Whether the role's users have to show a client certificate that quorate has none of. */
+  /** Whether the role's users must present a client certificate, which quorate does not have. */
   readonly demandsCertificate?: boolean;
 }
 
 /**
- * Asks the server where the database of a role is.
- * @throws QuorateError `database-target-unknown` when it does not say, or may not; `denied` when the login is for other
- *   roles; `server-error` when there is no such role; `server-unreachable` and the like.
+ * Reads the address of a role's database from Vault.
+ * @throws QuorateError `database-target-unknown` if the address is missing or may not be read; `denied` if the token is
+ * for other roles; `server-error` if there is no such role; `server-unreachable` and the like.
  */
 export async function discoverDatabaseAddress(
   caller: VaultSession,
@@ -287,7 +293,7 @@ export async function discoverDatabaseAddress(
   };
 }
 
-/** The hosts of a target, each with its port. Only those of PostgreSQL can be several. */
+/** Returns the hosts of an address, each with its port. Only PostgreSQL addresses can have several. */
 export function listDatabaseHosts({
   engine,
   host,
@@ -298,10 +304,13 @@ export function listDatabaseHosts({
   return hosts.map((one, index) => ({ host: one, port: ports[index] ?? port }));
 }
 
-/** As libpq takes it, beside `host`. */
+/** Formats the ports as libpq's `port` parameter. */
 export const formatDatabasePorts = ({ port, ports = [port] }: DatabaseAddress): string => ports.join(',');
 
-/** Where quorate itself logs in. @throws QuorateError `database-target-unknown` for several hosts. */
+/**
+ * Returns an address that quorate itself can log in to.
+ * @throws QuorateError `database-target-unknown` for several hosts.
+ */
 export function requireSingleHost(target: DatabaseAddress): DatabaseAddress {
   if (listDatabaseHosts(target).length === 1) return target;
   throw new QuorateError(
@@ -314,8 +323,8 @@ export function requireSingleHost(target: DatabaseAddress): DatabaseAddress {
 }
 
 /**
- * An address of MongoDB, in the words of its drivers.
- * @throws QuorateError `database-target-unknown` for what quorate would not pass on.
+ * Parses a MongoDB connection string.
+ * @throws QuorateError `database-target-unknown` for settings that quorate would not pass on.
  */
 function parseMongodb(url: URL): DatabaseAddress {
   const { searchParams: options } = url;
@@ -333,7 +342,7 @@ function parseMongodb(url: URL): DatabaseAddress {
   if (!mechanism.startsWith('SCRAM') || options.has('tlsCertificateKeyFile')) {
     throw new QuorateError(
       'database-target-unknown',
-      "the database's address requires certificate or other non-password authentication",
+      'the MongoDB URL specifies a client certificate or another non-password authentication mechanism',
       {
         hint: 'Pass the address without credentials: --target mongodb://db.example/app?tls=true',
       },
@@ -361,16 +370,16 @@ function parseMongodb(url: URL): DatabaseAddress {
   };
 }
 
-/** As the plugin takes it: `{"db": "admin", "roles": ["readWrite", {"role": "read", "db": "app"}]}`. */
+/** The plugin's creation statement: `{"db": "admin", "roles": ["readWrite", {"role": "read", "db": "app"}]}`. */
 interface Creation {
   readonly db?: unknown;
   readonly roles?: unknown;
 }
 
 /**
- * The server's connection to MongoDB leads to the database of its own account. Where a role's users are, and for which
- * database they are made, is in the statement that makes them.
- * @param creation the role's statements.
+ * Adds a role's authentication database and target database to a MongoDB address. Vault's connection names the database
+ * of Vault's own account, so both are taken from the role's creation statement.
+ * @param creation the role's creation statements.
  */
 export function withMongodbAuthSource(target: DatabaseAddress, creation: readonly string[]): DatabaseAddress {
   if (target.engine !== 'mongodb') return target;
@@ -391,8 +400,8 @@ function parseCreation(text = ''): Creation {
 }
 
 /**
- * Whether users that these statements make have to show a client certificate, in MariaDB and MySQL: they refuse a login
- * without one as if its password were wrong.
+ * Reports whether MariaDB or MySQL users created by these statements must present a client certificate. A login without
+ * one is rejected with the same error as a wrong password.
  */
 export const requiresClientCertificate = (creation: readonly string[]): boolean =>
   creation.some((one) => /\bREQUIRE\s+(?:X509|SUBJECT|ISSUER)\b/i.test(one));

@@ -7,10 +7,10 @@ import { getListKeys, getResponseData } from '../vault/responses/parse.ts';
 import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 
 /**
- * Why the server gave no credential, where its own words do not say it: the mount is another engine's, no policy of the
- * login has the path, or as `diagnoseMissingRole`. Undefined for everything else. Servers answer alike for what is not there and
- * what somebody may not see (OpenBao 2.7.2, Vault 1.14.0).
- * @returns `server-error`, `denied`.
+ * Explains a failed credential request whose error does not state the cause: the mount is another type of engine, no
+ * policy of the token covers the path, or as `diagnoseMissingRole`. Servers respond alike to a missing path and a
+ * forbidden one (OpenBao 2.7.2, Vault 1.14.0).
+ * @returns a `server-error` or `denied` error, or undefined for any other failure.
  */
 export async function diagnoseCredentialRequestFailure(
   caller: VaultSession,
@@ -37,7 +37,7 @@ export async function diagnoseCredentialRequestFailure(
   return diagnoseMissingRole(caller, at, reply, options.signal ?? new AbortController().signal);
 }
 
-/** Those of the login, as far as it may see them. */
+/** Returns the token's policies, or none if it may not look itself up. */
 async function policiesOf(caller: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
   const self = await caller.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
   const data = getResponseData(self);
@@ -46,7 +46,10 @@ async function policiesOf(caller: VaultSession, options: VaultRequestOptions): P
     .filter((name) => /^[\w ./-]{1,80}$/.test(name));
 }
 
-/** `denied` where `quorate db setup` made the login, and for other roles only. Never throws. */
+/**
+ * Returns a `denied` error if all the token's policies come from `quorate db setup` and grant only other roles. Never
+ * throws.
+ */
 export async function diagnoseDatabaseRoleNotGranted(
   caller: VaultSession,
   role: string,
@@ -60,7 +63,7 @@ async function forOthers(policies: readonly string[], role: string): Promise<Quo
   const roles = policies.filter((name) => name !== 'default').map(parseRoleFromPolicyName);
   if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;
   return new QuorateError('denied', `this token grants access to ${roles.join(', ')}, but not to ${role}`, {
-    hint: "Check the role name. If it is correct, add it to your auth role's roles (under login in the setup file), then run quorate db setup FILE.",
+    hint: 'Check the role name. If it is correct, add it to the roles list of your login entry in the setup file, then run quorate db setup FILE.',
   });
 }
 
@@ -74,7 +77,10 @@ function denied(mount: string, role: string, isThere: boolean, names: readonly s
   });
 }
 
-/** The server answers a path that no engine serves with a text, and one that is empty without (OpenBao 2.7.2, Vault 1.14.0). */
+/**
+ * Reports whether no engine is mounted at the path. That 404 has an error text, and the 404 of an empty path has none
+ * (OpenBao 2.7.2, Vault 1.14.0).
+ */
 export function isEngineNotMounted({ status, errors }: VaultResponse): boolean {
   return status === 404 && errors.length > 0;
 }
@@ -85,7 +91,7 @@ export function engineNotMountedError(mount: string): QuorateError {
   });
 }
 
-/** Why there is no such role; `reply` is what the server said when it was read. Never throws. */
+/** Explains why a role was not found. `reply` is the response to reading it. Never throws. */
 export async function diagnoseMissingRole(
   caller: VaultSession,
   { mount, role }: { readonly mount: string; readonly role: string },

@@ -21,7 +21,7 @@ interface KeyedRole {
   readonly key: string;
 }
 
-/** `db creds`, `db revoke` and `exec --db` share this entry. */
+/** Returns the idempotency entry that `db creds`, `db revoke` and `exec --db` share. */
 export const databaseIdempotencyKey = (caller: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
   IdempotencyKey.at(caller, [mount, role, key]);
 
@@ -46,7 +46,7 @@ export async function issueDatabaseCredentialIdempotently(
   const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseLeasedSecretSource(mount, role), {
     session: caller,
     key: databaseIdempotencyKey(caller, request),
-    // No process stays to renew the token.
+    // The maximum TTL, because no process keeps running to renew the token.
     createToken: () =>
       createChildToken(caller, { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS }, { signal }),
     options: { signal },
@@ -61,7 +61,9 @@ interface EndRequest extends KeyedRole, RevokeRetryOptions {
   readonly claimWaitMs?: number;
 }
 
-/** The lease is null if a job died before storing it. Its token is revoked then, and the server revokes the lease. */
+/**
+ * The lease is null if a job crashed before storing it. The job's token is then revoked, which also revokes the lease.
+ */
 export interface RevocationByIdempotencyKeyResult extends ConfirmedLeaseRevocation {
   readonly lease: string | null;
 }

@@ -9,38 +9,40 @@ import type { DatabaseCredential } from './lease.ts';
 import type { UnrevokedDatabaseUser, DatabaseUserRevocation } from './revoke.ts';
 import type { DatabaseRevocationCheck } from './verify-user-revoked.ts';
 
-/** What happened to one job's credential. Nothing in it is secret. */
+/** The report on one job's credential. It contains no secrets. */
 export interface DatabaseLeaseReport {
   readonly role: string;
   readonly lease: string;
   readonly username: string;
-  /** RFC 3339, this machine's clock, like all times here. */
+  /** RFC 3339, by the local clock, like all times in this report. */
   readonly issued: string;
   readonly ended: string;
-  /** How the program ended; both null when it never started. */
+  /** The program's exit status or signal. Both are null if it never started. */
   readonly program: { readonly status: number | null; readonly signal: string | null };
   readonly renewals: number;
-  /** Null when it is not known to be revoked: see `left`. */
+  /** Null if the revocation is not confirmed: see `left`. */
   readonly revoked: { readonly at: string; readonly tries: number } | null;
-  /** When the server would have ended it by itself. */
+  /** The time at which the lease would have expired. */
   readonly expires: string;
   readonly proof: {
-    /** `gone`: the server knows it no more. */
+    /** `gone`: the server no longer has the lease. */
     readonly lease: 'gone' | 'unknown';
-    /** `kept`: the lease hung on the login itself, which is not ended with it. */
+    /** `kept`: the lease belonged to the login token, which is not revoked with it. */
     readonly token: 'gone' | 'kept' | 'unknown';
-    /** With `--prove`. */
+    /** The result of the check in the database, with `--prove`. */
     readonly database?: DatabaseRevocationCheck;
   };
-  /** Where the login is not known to be removed from the database: why, what it owns there, and whether it is closed. */
+  /**
+   * Present if the user's removal is not confirmed: the cause, the objects that it owns, and whether it is disabled.
+   */
   readonly left?: UnrevokedDatabaseUser;
-  /** Where the program had others before: how many, and the leases of those that are not known to be revoked. */
+  /** Present if the program had earlier credentials: their number, and the leases whose revocation is not confirmed. */
   readonly earlier?: { readonly replaced: number; readonly unproved: readonly string[] };
-  /** Whether everything that was to be proved is. */
+  /** Whether every requested verification succeeded. */
   readonly proved: boolean;
 }
 
-/** Whether the database's answers are those after a revocation. */
+/** Reports whether the check confirms the revocation: the login is rejected and no session remains. */
 function isProof({ login, session }: DatabaseRevocationCheck): boolean {
   return login === 'refused' && (session === 'ended' || session === 'none');
 }
@@ -82,8 +84,8 @@ export function leaseReportToRevocationResult(receipt: DatabaseLeaseReport): Rev
 }
 
 /**
- * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then,
- * so the database's answer after the first attempt decides.
+ * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then, so
+ * the result of the database check after the first attempt is used.
  */
 export function describeRevocationAtEndOfRun(
   receipt: DatabaseLeaseReport,
@@ -111,7 +113,7 @@ export function addReplacedLeasesToReport(
   return { ...receipt, ...omitUndefined({ earlier }), proved: proved && unproved.length === 0 };
 }
 
-/** Describes a credential that is not proved to be gone: the cause, its expiry and the fix, a line each. */
+/** Describes a credential whose revocation is not confirmed: the cause, the expiry and the fix, one line each. */
 function describeUnrevokedUser(receipt: DatabaseLeaseReport): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
   const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
@@ -164,7 +166,7 @@ function unproved({ login, session, cause }: NonNullable<DatabaseLeaseReport['pr
   return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;
 }
 
-/** What an administrator runs, as a superuser, in each of the databases. */
+/** Returns the SQL that a superuser runs in each database to take over the user's objects. */
 function handOver(username: string): string {
   const user = createIdentifierQuoter('postgresql')(username);
   return `REASSIGN OWNED BY ${user} TO CURRENT_USER; DROP OWNED BY ${user};`;

@@ -32,9 +32,9 @@ const LOST_HINT =
   'Find it with quorate db leases and revoke it with quorate db revoke. With --idempotency-key, the next run revokes it.';
 
 /**
- * Asks the database engine for one credential.
+ * Requests one credential from the database secrets engine.
  * @throws QuorateError as `requestLease`; `denied`, `sealed`, `server-error` (no such role, or the role's SQL failed),
- *   `database-unreachable`.
+ * `database-unreachable`.
  */
 export async function issueDatabaseCredential(
   caller: VaultSession,
@@ -94,22 +94,22 @@ export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (reply, id) 
 };
 
 const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
-/** PostgreSQL's words, where a role takes its rights from a group that is not there. */
+/** PostgreSQL's error when the group that a role inherits its privileges from does not exist. */
 const NO_GROUP = /\(SQLSTATE 42704\)/;
 const GROUP =
   "Create the database group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
 const ACCOUNT_REFUSED =
   'Nothing was issued. The database rejects the account that Vault connects with. Check that the account exists, with the password in admin-password-file; quorate db setup FILE --new-password sends that password to Vault.';
 
-/** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
+/** Redis allows no spaces in user names, and its plugin builds them from the token's display name (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;
 const SPACE_IN_NAME_HINT =
   "Redis does not allow spaces in user names, and the token's display name contains one. Use quorate db exec, or set the auth role's user-claim to another JWT claim.";
 
-/** PostgreSQL's SQLSTATE; MySQL's and MariaDB's options, transactions, and replicas; MongoDB's secondaries. */
+/** Errors of a read-only database: PostgreSQL's SQLSTATE, MySQL's and MariaDB's codes, and a MongoDB secondary. */
 const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
 
-/** The drivers' words for a database that does not answer. */
+/** Reports whether the response contains a driver's error for an unreachable database. */
 function isDatabaseUnreachable({ errors }: VaultResponse): boolean {
   return errors.some((line) => /connect|connection|EOF|timeout|refused/i.test(line));
 }
@@ -117,16 +117,15 @@ function isDatabaseUnreachable({ errors }: VaultResponse): boolean {
 /** A lease of the database engine as `quorate db leases` shows it. */
 export interface DatabaseLeaseSummary extends LeaseState {
   readonly role: string;
-  /** Its time is over, and the server has not managed to revoke it: the database may be down, or refuse. */
+  /** Whether the lease has expired but the server has failed to revoke it. The database may be down, or may refuse. */
   readonly stuck: boolean;
 }
 
-/** Requests that are under way at once. */
 const MAX_CONCURRENT_LOOKUPS = 8;
 
 /**
- * Every living lease of a mount, or of some of its roles, stuck ones first, then by their end.
- * @throws QuorateError `denied` (listing takes a policy with sudo: the operator's of `quorate db setup`), `server-error`.
+ * Lists the leases of a mount, or of the given roles. Stuck leases come first, then the rest by expiry.
+ * @throws QuorateError `denied` (listing needs sudo, as in the operator policy of `quorate db setup`), `server-error`.
  */
 export async function listDatabaseLeases(
   caller: VaultSession,

@@ -10,23 +10,26 @@ interface Privilege {
   readonly actions: readonly string[];
 }
 
-/** What a login of MongoDB may do, as the server itself counts it. */
+/** A MongoDB user's effective privileges, as the database reports them. */
 interface MongodbPrivileges {
-  /** Whether it may do that in a database, or in some collection of it. */
+  /** Reports whether the user may perform the action in a database, or in any of its collections. */
   readonly may: (action: string, database: string) => boolean;
-  /** Databases in which it may do anything; `*` for all. */
+  /** The databases in which the user has any privilege; `*` means all. */
   readonly databases: readonly string[];
-  /** Whether it may do anything that is about the whole server. */
+  /** Whether the user has any cluster-wide privilege. */
   readonly hasCluster: boolean;
 }
 
-/** Of the session's own login, which everybody may ask for. @throws as a query. */
+/**
+ * Reads the privileges of the session's user, which needs no privilege.
+ * @throws as `DatabaseSession.query`.
+ */
 export async function readMongodbPrivileges(session: DatabaseSession): Promise<MongodbPrivileges> {
   const [row] = await session.query(JSON.stringify({ connectionStatus: 1, showPrivileges: true }));
   const { authenticatedUserPrivileges: held = [] } = (row?.['authInfo'] ?? {}) as {
     readonly authenticatedUserPrivileges?: readonly Privilege[];
   };
-  // An empty name stands for all; `read` comes with rights on collections of the system, which hold no data.
+  // An empty name means all. Ignore the system collections, which `read` also covers but which hold no user data.
   const inDatabases = held.filter(({ resource }) => resource.collection?.startsWith('system.') !== true);
   const covers = ({ resource }: Privilege, database: string): boolean =>
     resource.anyResource === true || resource.db === '' || resource.db === database;
@@ -56,7 +59,10 @@ const OPERATIONS = JSON.stringify({
   cursor: { batchSize: 100_000 },
 });
 
-/** Who is logged in, and from where, as users of `admin`. @throws as a query. */
+/**
+ * Lists the sessions of users in the `admin` database, with their client addresses.
+ * @throws as `DatabaseSession.query`.
+ */
 export async function listMongodbSessions(
   session: DatabaseSession,
 ): Promise<readonly { readonly id: string; readonly user: string; readonly from: string }[]> {
@@ -64,13 +70,16 @@ export async function listMongodbSessions(
   const { firstBatch: operations } = row['cursor'] as { readonly firstBatch: readonly Operation[] };
   return operations.flatMap(({ connectionId, client, effectiveUsers = [] }) => {
     const user = effectiveUsers.find(({ db }) => db === 'admin')?.user;
-    // The server's own work has users too, and no client.
+    // Internal operations also have a user, but no client.
     if (user === undefined || typeof client !== 'string') return [];
     return [{ id: String(connectionId), user, from: client.replace(/:\d+$/, '') }];
   });
 }
 
-/** Users who can give anybody, and so themselves, any rights. @throws as a query. */
+/**
+ * Lists the users who can grant any privilege to any user, including themselves.
+ * @throws as `DatabaseSession.query`.
+ */
 export async function listMongodbSuperusers(session: DatabaseSession): Promise<readonly string[]> {
   const [row] = await session.query(JSON.stringify({ usersInfo: 1 }));
   const users = (row?.['users'] ?? []) as readonly {

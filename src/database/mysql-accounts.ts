@@ -1,22 +1,26 @@
 import type { DatabaseSession } from './drivers/driver-interface.ts';
 
 /**
- * In SQL, the session's own account as `grantee` in information_schema has it: whoever may read everything sees the
- * rights of all there.
+ * A SQL expression for the session's account, in the format of information_schema's `grantee` column. Queries filter by
+ * it, because a user who may read everything sees all accounts' privileges there.
  */
 export const CURRENT_GRANTEE_SQL = `concat('''', left(current_user(), char_length(current_user())
   - char_length(substring_index(current_user(), '@', -1)) - 1), '''@''', substring_index(current_user(), '@', -1), '''')`;
 
-/** What accounts of MySQL and MariaDB may do everywhere, as far as the session may see it. */
+/** The global privileges of MySQL and MariaDB accounts, as far as the session may see them. */
 interface Grants {
-  /** The name that the session has for the database, without its host. */
+  /** The session's user name, without its host. */
   readonly name: string;
   readonly own: ReadonlySet<string>;
-  /** Names of accounts with SUPER: one may have several hosts. */
+  /** The user names that have SUPER. One name may have accounts for several hosts. */
   readonly supers: ReadonlySet<string>;
 }
 
-/** A name may have any character in it, @ and quotes too, a host has neither: the last @ parts them. @throws as a query. */
+/**
+ * Reads the global privileges. An account is split at its last @: a user name may contain @ and quotes, but a host
+ * cannot.
+ * @throws as `DatabaseSession.query`.
+ */
 export async function readMysqlGrants(session: DatabaseSession): Promise<Grants> {
   const rows = await session.query(
     'SELECT grantee AS who, privilege_type AS held, CURRENT_USER() AS me FROM information_schema.user_privileges',
@@ -34,8 +38,8 @@ export async function readMysqlGrants(session: DatabaseSession): Promise<Grants>
 }
 
 /**
- * What runs with the rights of its definer in MySQL and MariaDB, and fails once that user is gone: the table of
- * information_schema that lists it, and the column that says in which database it is.
+ * The information_schema tables of objects that run with their definer's privileges, and fail once the definer is
+ * dropped (MySQL and MariaDB). Each maps to the column that holds the object's database.
  */
 export const MYSQL_DEFINER_OBJECT_TABLES = {
   views: 'table_schema',
@@ -44,11 +48,14 @@ export const MYSQL_DEFINER_OBJECT_TABLES = {
   events: 'event_schema',
 } as const;
 
-/** Whether revocation statements look for that before they drop a user, as those of `db setup` do. */
+/** Reports whether revocation statements check for definers before dropping a user, as those of `db setup` do. */
 export const revocationSqlPreservesMysqlDefiners = (revocation: readonly string[]): boolean =>
   revocation.some((one) => /\bdefiner\b/i.test(one));
 
-/** Accounts that something names as definer, as `user@host`. @throws as a query does. */
+/**
+ * Lists the accounts that are the definer of an object, as `user@host`.
+ * @throws as `DatabaseSession.query`.
+ */
 export async function listMysqlDefiners(session: DatabaseSession): Promise<ReadonlySet<string>> {
   const each = Object.keys(MYSQL_DEFINER_OBJECT_TABLES).map(
     (table) => `SELECT definer AS who FROM information_schema.${table}`,

@@ -10,9 +10,9 @@ import { databaseTokenRoleName } from './token-role.ts';
 const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
 
 /**
- * Repeats a failed `issue` on a child token. The server puts the token's display name into user names, and that of an
- * identity provider's login may contain spaces or quotes, which the database refuses.
- * @throws `error` if that is not its cause; as `issue`.
+ * Retries a failed `issueDatabaseCredential` with a child token. Vault puts the token's display name into user names,
+ * and the name from an identity provider may contain spaces or quotes, which the database rejects.
+ * @throws `error` if the display name is not its cause; as `issueDatabaseCredential`.
  */
 export async function retryCredentialRequestWithChildToken(
   caller: VaultSession,

@@ -38,7 +38,7 @@ export interface DatabaseUserRevocation {
 export interface UnrevokedDatabaseUser {
   readonly why: LeaseRevocationFailure['why'];
   readonly said: string;
-  /** Whether the database refuses the user anyway, because it disabled itself. */
+  /** Whether the user has disabled itself, so that the database rejects it anyway. */
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
 }
@@ -46,8 +46,8 @@ export interface UnrevokedDatabaseUser {
 const DATABASE_WAIT_MS = 10_000;
 
 /**
- * Revokes a database user's lease and token. To prove that, or if it fails, the user also disables itself in the database.
- * Throws only bugs.
+ * Revokes a database user's lease and token. With `prove`, or if the revocation fails, the user also disables itself in
+ * the database. Throws only on a bug.
  */
 export async function revokeDatabaseUser(
   active: ActiveLease<DatabaseCredential>,
@@ -83,7 +83,7 @@ interface DisabledUser {
   readonly cause?: string;
 }
 
-/** Logs in as the user, removes its password and ends its other sessions. */
+/** Logs in as the user, removes its password and terminates its other sessions. */
 async function disableUser(
   credential: DatabaseCredential,
   { place, prove, timeoutMs, warn }: RevokeRequest,

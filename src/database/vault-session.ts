@@ -3,11 +3,11 @@ import { toResponseError as serverRefusal } from '../vault/responses/errors.ts';
 import type { VaultResponse } from '../vault/cluster/peer.ts';
 import type { VaultTokenSession } from '../vault/auth/token-lifecycle.ts';
 
-/** A login on a cluster, as far as databases need one. */
+/** An authenticated Vault session, as used by the database code. */
 export type VaultSession = VaultTokenSession;
 
 const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 
-/** What a refusal means, for requests whose statuses mean nothing more: see `refusal` of vault. */
+/** Returns the error for a failed request whose status has no special meaning. See `serverRefusal`. */
 export const databaseEngineError = (asked: string, reply: VaultResponse, hint?: string): QuorateError =>
   serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY : undefined));

@@ -10,20 +10,20 @@ import type {
 } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
 
-/** What the database itself says after the revocation. */
+/** The result of checking a revocation in the database itself. */
 export interface DatabaseRevocationCheck {
-  /** `refused`: the credential opens nothing. `accepted`: it still does. `unknown`: the database did not say. */
+  /** The result of logging in with the revoked credential. `unknown`: the database gave no answer. */
   readonly login: 'refused' | 'accepted' | 'unknown';
   /**
-   * Of a session that was open when the revocation came. `none`: the credential opened none any more. MySQL's stay open
-   * where the connection's account may not end them (CONNECTION_ADMIN).
+   * The state of a session that was open at the revocation. `none`: the credential had no session left. MySQL sessions
+   * stay open if the connection's account may not kill them (CONNECTION_ADMIN).
    */
   readonly session: 'ended' | 'open' | 'none' | 'unknown';
-  /** Why it is not known, or not as it should be. */
+  /** The reason for an unknown or unexpected result. */
   readonly cause?: string;
 }
 
-/** A session of the credential's own, opened before it is revoked, to see whether the revocation ends it. */
+/** A session opened with the credential before its revocation, to see whether the revocation terminates it. */
 interface SessionMonitor {
   ask(): Promise<DatabaseRevocationCheck>;
 }
@@ -32,7 +32,7 @@ const LOGIN_TIMEOUT_MS = 5_000;
 const MAX_SESSION_CHECKS = 10;
 const POLL_INTERVAL_MS = 200;
 
-/** Never throws: where the login fails already, that is for `ask` to tell. */
+/** Opens a session to monitor. Never throws: a failed login is reported by `ask`. */
 export async function openDatabaseSessionMonitor(
   databases: DatabaseConnector,
   target: DatabaseAddress,
@@ -60,7 +60,10 @@ export async function openDatabaseSessionMonitor(
   };
 }
 
-/** What shows whether a session is still open. MongoDB keeps the connection and takes its login away, which this one needs. */
+/**
+ * Queries that test whether a session is still open. MongoDB keeps the connection but deauthenticates it, so its query
+ * needs authentication.
+ */
 const ALIVE: Readonly<Record<DatabaseEngine, string>> = {
   postgresql: 'SELECT 1',
   mysql: 'SELECT 1',
@@ -68,7 +71,7 @@ const ALIVE: Readonly<Record<DatabaseEngine, string>> = {
   mongodb: '{"listDatabases":1,"nameOnly":true}',
 };
 
-/** Asked a few times: the server ends a session a moment after it was told to. */
+/** Returns a session's state. Polls several times, because a session ends shortly after it is told to terminate. */
 async function stateOf(session: DatabaseSession, question: string): Promise<DatabaseRevocationCheck['session']> {
   for (let tries = 1; tries <= MAX_SESSION_CHECKS; tries += 1) {
     try {
@@ -81,7 +84,7 @@ async function stateOf(session: DatabaseSession, question: string): Promise<Data
   return 'open';
 }
 
-/** Whether the database accepts a login. Throws only bugs. */
+/** Tests whether the database accepts a login. Throws only on a bug. */
 export async function testDatabaseLogin(
   logIn: () => Promise<DatabaseSession>,
 ): Promise<Pick<DatabaseRevocationCheck, 'login' | 'cause'>> {
@@ -91,31 +94,35 @@ export async function testDatabaseLogin(
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code === 'database-denied') return { login: 'refused' };
-    // It accepted the login, and only the database in it does not exist.
+    // `database-failed`: the login was accepted, but the named database does not exist.
     return { login: error.code === 'database-failed' ? 'accepted' : 'unknown', cause: error.message };
   }
 }
 
-/** A pooler without a connection has a statement wait. */
+/** Short, because a pooler without a free connection makes statements wait. */
 const STATEMENT_TIMEOUT_MS = 2_000;
 const SESSION_TRIES = 10;
 const SESSION_POLL_INTERVAL_MS = 100;
 
-/** A session of the credential's own, by which it is closed from inside, and which sees what is left of it. */
+/** A session of the dynamic user, with which the user disables itself and checks what remains after the revocation. */
 export interface DatabaseUserLockoutSession {
   /**
-   * Has the database refuse the login, and ends its other sessions; then a program that logs in again and again gets no
-   * further session while the server revokes the credential. @returns whether both are so; never throws.
+   * Disables the user's password and terminates its other sessions, so that a program that keeps reconnecting gets no
+   * new session during the revocation.
+   * @returns whether both succeeded. Never throws.
    */
   closeLogin(): Promise<boolean>;
-  /** See `findOwnedObjects`; before `shut`. Empty where the database does not say. */
+  /** Lists the user's objects, as `findOwnedObjects`. Call it before `closeLogin`. Empty if the query fails. */
   owned(): Promise<readonly OwnedDatabaseObjects[]>;
-  /** What is left after the revocation. Closes the session. Never throws. */
+  /** Checks the login and the sessions after the revocation, and closes this session. Never throws. */
   ask(): Promise<DatabaseRevocationCheck>;
   close(): Promise<void>;
 }
 
-/** A login that is used at once: poolers accept one before they have asked the database. @throws as `Databases.open`. */
+/**
+ * Logs in and runs a query, because poolers accept a login before contacting the database.
+ * @throws as `DatabaseConnector.open`.
+ */
 export async function openAndTestDatabaseSession(
   databases: DatabaseConnector,
   target: DatabaseAddress,
@@ -134,7 +141,10 @@ export async function openAndTestDatabaseSession(
   }
 }
 
-/** @throws QuorateError as `Databases.open`. */
+/**
+ * Logs in as the dynamic user.
+ * @throws QuorateError as `DatabaseConnector.open`.
+ */
 export async function openUserLockoutSession(
   databases: DatabaseConnector,
   target: DatabaseAddress,
@@ -147,12 +157,12 @@ export async function openUserLockoutSession(
     password.wipe();
     await session.close();
   };
-  /** Undefined where the session itself has ended. */
+  /** Terminates and counts the user's other sessions. Throws if this session itself has ended. */
   const others = async (): Promise<number | undefined> => {
     for (let tries = 1; ; tries += 1) {
       const count = await countOtherSessions(session, engine);
       if (count === 0 || tries === SESSION_TRIES) return count;
-      // One that was told to end takes a moment; one that had just logged in is there only now.
+      // A terminated session takes a moment to end, and one that was still logging in appears only now.
       await endOthers(session, engine);
       await pause(SESSION_POLL_INTERVAL_MS);
     }
@@ -178,7 +188,7 @@ export async function openUserLockoutSession(
         const login = await testDatabaseLogin(() =>
           openAndTestDatabaseSession(databases, target, { ...credential, password }),
         );
-        // A pooler that has lost its connection keeps us waiting for another one, and there was none beside it.
+        // A pooler that lost its connection makes the query time out. The user had no other session, so none remains.
         if (left === 'unknown' && isLoginClosed && login.login === 'refused')
           return { session: 'none', login: 'refused' };
         const why = cause ?? login.cause;
@@ -192,7 +202,7 @@ export async function openUserLockoutSession(
 
 type State = Pick<DatabaseRevocationCheck, 'session' | 'cause'>;
 
-/** The server's revocation may have ended this session too, or have left it for us to end. */
+/** Returns the state of the user's sessions. The revocation may have terminated this session too, or left it open. */
 async function sessionsLeft(others: () => Promise<number | undefined>): Promise<State> {
   try {
     return { session: (await others()) === 0 ? 'none' : 'open' };
@@ -203,20 +213,23 @@ async function sessionsLeft(others: () => Promise<number | undefined>): Promise<
 }
 
 /*
- * What a login may do to itself, by its own rights, whatever the server or the database's administrator can or cannot:
- * take its own password away and end its own sessions. Each is one statement, so that it works through a pooler that
- * gives every statement another session. Observed on PostgreSQL 15 and MariaDB 10.11. Users of Redis have no such rights;
- * it ends their sessions when it drops them.
+ * The helpers below use only a user's privileges over itself, regardless of what Vault or an administrator may do: it
+ * can remove its own password and terminate its own sessions. Each is one statement, so that it works through a pooler
+ * that gives every statement a different session. Observed on PostgreSQL 15 and MariaDB 10.11. Redis users have no such
+ * privileges, but Redis closes their sessions when they are deleted.
  */
 
-/** The sessions of the login that this one is of, whether or not its role is still there. */
+/** A SQL condition for the current user's other sessions, which works even after its role is dropped. */
 const PG_OTHERS =
   'usesysid = (SELECT usesysid FROM pg_stat_activity WHERE pid = pg_backend_pid()) AND pid <> pg_backend_pid()';
 
-/** A role that acts as its group has no rights over itself. */
+/** Wraps SQL to run as the user itself. While acting as its group, a role has no privileges over itself. */
 const pgAsItself = (what: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; ${what} END $$`;
 
-/** Without the host, which is behind the last @. Other users' sessions are seen only with PROCESS. */
+/**
+ * A SQL condition for the current user's other sessions. The host follows the last @. Other users' sessions are visible
+ * only with PROCESS.
+ */
 const MYSQL_OTHERS =
   "user = LEFT(USER(), CHAR_LENGTH(USER()) - CHAR_LENGTH(SUBSTRING_INDEX(USER(), '@', -1)) - 1) AND id <> CONNECTION_ID()";
 
@@ -225,37 +238,48 @@ const COUNTS: Readonly<Partial<Record<DatabaseEngine, string>>> = {
   mysql: `SELECT count(*) AS others FROM information_schema.processlist WHERE ${MYSQL_OTHERS}`,
 };
 
-/** How many other sessions the login has, as far as it may see them. @throws as a query, where this one has ended. */
+/**
+ * Counts the user's other sessions that it can see.
+ * @throws as `DatabaseSession.query`, if this session has ended.
+ */
 export async function countOtherSessions(session: DatabaseSession, engine: DatabaseEngine): Promise<number> {
   const [row] = await session.query(COUNTS[engine] ?? ALIVE[engine]);
   return Number(row?.['others'] ?? 0);
 }
 
-/** Ends the login's other sessions. @throws as a query. */
+/**
+ * Terminates the user's other sessions.
+ * @throws as `DatabaseSession.query`.
+ */
 async function endOthers(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') {
     await session.query(pgAsItself(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHERS};`));
   } else if (engine === 'mysql') {
     const rows = await session.query(`SELECT id FROM information_schema.processlist WHERE ${MYSQL_OTHERS}`);
-    // One may have ended by itself.
+    // A session may already have ended.
     for (const { id } of rows) await session.query(`KILL ${BigInt(String(id)).toString()}`).catch(() => undefined);
   }
 }
 
 /**
- * Ends this session at the database, and not only at a pooler, which would give it to the next login. @throws as a query
- * whose connection breaks.
+ * Terminates this session in the database itself. Closing it would only return it to a pooler, which would reuse it for
+ * the next login.
+ * @throws as `DatabaseSession.query` on a lost connection.
  */
 async function endSelf(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') await session.query(pgAsItself('PERFORM pg_terminate_backend(pg_backend_pid());'));
 }
 
-/** Has the database refuse the login from now on. @returns whether it can. @throws as a query. */
+/**
+ * Removes or randomises the user's password.
+ * @returns false if the database does not support that.
+ * @throws as `DatabaseSession.query`.
+ */
 async function dropPassword(session: DatabaseSession, engine: DatabaseEngine, random: string): Promise<boolean> {
   if (engine === 'postgresql') {
     await session.query(pgAsItself("EXECUTE format('ALTER ROLE %I PASSWORD NULL', session_user);"));
   } else if (engine === 'mysql') {
-    // MySQL takes the password itself, MariaDB its hash; neither has an account without one that is closed.
+    // MySQL takes the password, and MariaDB its hash. In both, an account without a password would accept logins.
     await session.query('SET PASSWORD = /*M! PASSWORD( */ ? /*M! ) */', [random]);
   } else {
     return false;
@@ -263,17 +287,17 @@ async function dropPassword(session: DatabaseSession, engine: DatabaseEngine, ra
   return true;
 }
 
-/** What a login of PostgreSQL has in one database. */
+/** A PostgreSQL user's objects in one database. */
 export interface OwnedDatabaseObjects {
   readonly database: string;
-  /** As PostgreSQL describes them, such as `table export`; the first few. Empty where that could not be seen. */
+  /** The first few objects as PostgreSQL describes them, such as `table export`. Empty if they could not be read. */
   readonly objects: readonly string[];
 }
 
 const MAX_LISTED_OBJECTS = 5;
 const ITS = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
 
-/** Somebody who is logged in to a database. */
+/** An open database session, with the credential to open further ones. */
 interface Asking {
   readonly databases: DatabaseConnector;
   readonly target: DatabaseAddress;
@@ -282,8 +306,9 @@ interface Asking {
 }
 
 /**
- * What keeps PostgreSQL from dropping `username`: what it owns, and rights that it was given, in whatever database, which
- * everybody may see. Empty for other databases, which drop a user all the same. @throws as a query.
+ * Finds the objects and privileges, in any database, that prevent PostgreSQL from dropping `username`. Any user may
+ * query them. Empty for other database types, which drop a user regardless.
+ * @throws as `DatabaseSession.query`.
  */
 export async function findOwnedObjects(
   { databases, target, session, as }: Asking,

@@ -35,7 +35,7 @@ export function buildAllowlist(edge: EdgeProxyTopology): ProxyPathAllowlist {
   return { anyMethod, getOnly: getOnly.filter((path) => !matchesPathPatterns(anyMethod, path)) };
 }
 
-/** Adds each path without its namespace: quorate and the servers' own clients send that in `X-Vault-Namespace`. */
+/** Adds each path without its namespace, which quorate and Vault's own clients send in `X-Vault-Namespace`. */
 export function addNamespaceRelativePaths(
   { namespaces }: EdgeProxyTopology,
   paths: readonly string[],
@@ -43,7 +43,7 @@ export function addNamespaceRelativePaths(
   const relative = paths.flatMap((path) =>
     namespaces.flatMap((namespace) => (path.startsWith(`${namespace}/`) ? [path.slice(namespace.length + 1)] : [])),
   );
-  // A namespace's star alone would match every path of the root namespace too.
+  // Drop a namespace's bare star, which would also match every path of the root namespace.
   return [...new Set([...paths, ...relative.filter((path) => path !== '*')])];
 }
 

@@ -1,26 +1,26 @@
 import { isIP } from 'node:net';
 import { isRecord } from '../vault/responses/field-reader.ts';
 
-/** What a list of addresses holds. */
+/** The contents of a parsed blocklist. */
 export interface ParsedBlocklist {
-  /** Addresses and networks, as HAProxy reads them. */
+  /** IP addresses and CIDR ranges, in HAProxy's syntax. */
   readonly networks: readonly string[];
-  /** Those so wide that they would shut out a continent. */
+  /** Ranges that were skipped because they are too large to block. */
   readonly tooWide: readonly string[];
-  /** Whether they are most of the Internet together (IPv4), as no list of attackers is. */
+  /** Whether the ranges together cover more than half of IPv4, which no genuine blocklist does. */
   readonly isSweeping: boolean;
-  /** Whether it says that there is nobody to refuse, as CrowdSec does most of the time. */
+  /** Whether the list is JSON without any bans, which is CrowdSec's usual output. */
   readonly isBare: boolean;
-  /** How many entries are no addresses. */
+  /** The number of invalid entries. */
   readonly strange: number;
 }
 
-/** The shortest prefix of a network that a list may refuse: an eighth of what a regional registry gives out at once. */
+/** The shortest prefix that a list may block, by IP version. */
 const MIN_PREFIX_BITS = { 4: 8, 6: 19 } as const;
 
 /**
- * Reads a list of addresses and networks, one a line (what follows a blank, `#` or `;` is a comment), or the decisions of
- * CrowdSec in JSON, as `cscli decisions list -o json` and its local API write them; of those only bans count.
+ * Parses a blocklist: either one address or range per line, where text after whitespace, `#` or `;` is a comment, or
+ * CrowdSec decisions in JSON, as written by `cscli decisions list -o json` and its local API. Only ban decisions count.
  */
 export function parseBlocklist(text: string): ParsedBlocklist {
   const isJson = /^\s*(?:[[{]|null\s*$)/.test(text);
@@ -56,10 +56,13 @@ function lines(text: string): string[] {
   });
 }
 
-/** Stands for what is no decision: a word that is no address, which is counted as such. */
+/** A placeholder for JSON that is not a decision. It is not an address, so it counts as an invalid entry. */
 const UNKNOWN = ['unknown'];
 
-/** Decisions are alone in a list, or in the alerts that led to them; without any, `cscli` 1.4.6 prints `null`. */
+/**
+ * Extracts the banned addresses. Decisions are either in a plain list or nested in their alerts. If there are none,
+ * `cscli` 1.4.6 prints `null`.
+ */
 function decisions(text: string): readonly string[] {
   let found: unknown;
   try {
@@ -73,7 +76,7 @@ function decisions(text: string): readonly string[] {
     if (!isRecord(value)) return UNKNOWN;
     if ('decisions' in value) return within(value['decisions']);
     const { value: address, scope, type } = value;
-    // An error of its API is no decision, and must not let everybody in.
+    // An API error is not a decision, and must not empty the blocklist.
     if (typeof address !== 'string' || typeof scope !== 'string') return UNKNOWN;
     return type === 'ban' && /^(?:ip|range)$/i.test(scope) ? [address] : [];
   };

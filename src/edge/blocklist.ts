@@ -9,19 +9,22 @@ import { formatDuration } from '../core/duration.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';
 
-/** An address of the proxy itself that is always refused, so that it can be tried whether any is. */
+/** A loopback address that is always blocked, so that blocking can be tested on the proxy. */
 export const BLOCKLIST_TEST_ADDRESS = '127.0.0.254';
 export const BLOCKLIST_TEST_ENTRY_NAME = 'trial';
 
-/** Where the proxies have the refused networks, each with the name of the list that it comes from. */
+/** The proxies' map file of blocked networks, each with the name of its source list. */
 export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
 
-/** Something that says whom to refuse. */
+/** A source of addresses to block. */
 export interface BlocklistSource {
   readonly name: string;
-  /** Seconds after which it is stale. */
+  /** The age in seconds after which the list is stale. */
   readonly oldest: number;
-  /** What it says now, and how old that is in seconds. @throws QuorateError where it cannot be read. */
+  /**
+   * Reads the current list, and its age in seconds.
+   * @throws QuorateError if it cannot be read.
+   */
   readonly read: () => Promise<ParsedBlocklist & { readonly age: number }>;
 }
 
@@ -29,8 +32,8 @@ export interface BlocklistSource {
 type BlockedNetworks = ReadonlyMap<string, readonly string[]>;
 
 /**
- * What the sources say now. Where one is broken, what it said last stays as it was: neither is everybody let in, nor anybody
- * shut out by half a list.
+ * Reads all sources. A broken source keeps its previous entries, so that a failed or partial download neither unblocks
+ * nor wrongly blocks any client.
  */
 export async function refreshBlocklists(
   sources: readonly BlocklistSource[],
@@ -83,7 +86,7 @@ export async function refreshBlocklists(
   return { refused, findings };
 }
 
-/** The text of a map of HAProxy. A network that several lists have is that of the first. */
+/** Renders an HAProxy map file. A network that is in several lists is attributed to the first. */
 export function renderBlocklistMap(refused: BlockedNetworks): string {
   const seen = new Set<string>();
   const lines: string[] = [];

@@ -3,15 +3,18 @@ import { connect as connectTls } from 'node:tls';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { QuorateError } from '../core/errors.ts';
 
-/** How long a firewall that says nothing is waited for, in milliseconds. */
+/** The time to wait when a firewall silently drops packets. */
 const PROBE_TIMEOUT_MS = 3000;
 
-/** What came of a connection: it was taken (and from which address of this machine), refused, or nobody answered. */
+/** The result of a TCP probe: accepted (with the local source address), refused, or timed out. */
 type TcpProbeResult =
   | { readonly taken: true; readonly from: string }
   | { readonly taken: false; readonly how: 'refused' | 'silent' };
 
-/** Makes a TCP connection, sends nothing, and ends it. @throws QuorateError `server-unreachable` where the name is not known. */
+/**
+ * Opens a TCP connection and closes it without sending data.
+ * @throws QuorateError `server-unreachable` if the name does not resolve.
+ */
 export function probeTcpPort(host: string, port: number): Promise<TcpProbeResult> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
@@ -43,13 +46,14 @@ export interface PemKeyPair {
 
 type TlsProbeResult = 'greets' | 'closes' | 'silent';
 
-/** Asks for nothing that is not public, so it need not be known who answers. */
+/** Requests only public data, so the server's identity need not be verified. */
 const REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConnection: close\r\n\r\n';
 
 /**
- * Whether a server speaks TLS with a client, or closes the connection before, as the edge does with whom it refuses.
- * @param options.from which address of this machine the client comes from.
- * @param options.asks whether it has to answer a request, too: a missing certificate is refused only then (TLS 1.3).
+ * Tests whether a server completes a TLS handshake, or closes the connection as the edge does for blocked clients.
+ * @param options.from the local source address.
+ * @param options.asks whether the server must also respond to a request. In TLS 1.3, a missing client certificate is
+ * rejected only then.
  */
 export function probeTlsHandshake(
   host: string,
@@ -68,7 +72,7 @@ export function probeTlsHandshake(
       resolve(outcome);
     };
     const closed = (error?: NodeJS.ErrnoException): void => {
-      // Node may learn of the connection and of its end at once.
+      // Node may report the connection and its reset together.
       end(isConnected || error?.code === 'ECONNRESET' ? 'closes' : 'silent');
     };
     const watch = (one: Socket): void => {

@@ -1,25 +1,25 @@
 import { type CountryResponse, Reader } from 'mmdb-lib';
 import { QuorateError } from '../core/errors.ts';
 
-/** Which countries may not come, by their codes (ISO 3166): those that are named, or all others that are known. */
+/** The countries to block, by ISO 3166 code: either the listed ones, or all other known ones. */
 interface Countries {
   readonly codes: ReadonlySet<string>;
   readonly refused: 'these' | 'others';
 }
 
 const V4 = { first: 0n, end: 1n << 32n, bits: 32 } as const;
-/** Global unicast addresses: no others come from outside. */
+/** The global unicast range. No other IPv6 addresses arrive from the Internet. */
 const V6 = { first: 0x2n << 124n, end: 0x4n << 124n, bits: 128 } as const;
-/** Teredo and 6to4, where databases repeat all of IPv4. */
+/** The Teredo and 6to4 ranges, in which country databases repeat all of IPv4. */
 const IPV4_TUNNEL_RANGES = [
   { first: 0x2001_0000n << 96n, end: 0x2001_0001n << 96n },
   { first: 0x2002n << 112n, end: 0x2003n << 112n },
 ];
 
 /**
- * The networks of all countries that are refused, by a database in MaxMind's format (GeoLite2 Country, DB-IP). An address
- * without a country is never among them.
- * @throws QuorateError `file-invalid` where it is no such database, or has no countries.
+ * Lists the networks of the blocked countries, from a database in MaxMind's format (GeoLite2 Country, DB-IP). An
+ * address without a country is never blocked.
+ * @throws QuorateError `file-invalid` if the file is not such a database, or has no countries.
  */
 export function listBlockedCountryNetworks(database: Uint8Array, { codes, refused }: Countries): readonly string[] {
   const networks: string[] = [];
@@ -47,7 +47,7 @@ export function listBlockedCountryNetworks(database: Uint8Array, { codes, refuse
     }
     if (known.size > 0) return networks;
   } catch {
-    // The library's errors name places in the file.
+    // The library's errors refer to positions in the file, so report a general error below.
   }
   throw new QuorateError('file-invalid', 'the file is not a MaxMind country database (.mmdb)');
 }

@@ -1,13 +1,13 @@
 /*
- * What CrowdSec reads the audit logs of OpenBao and HashiCorp Vault with (tried with its version 1.4.6), so that it bans an
- * address that guesses. Its decisions are a list for `quorate edge refresh`.
+ * The configuration with which CrowdSec reads the audit logs of OpenBao and HashiCorp Vault (tested with 1.4.6), and bans
+ * addresses that guess credentials. Its decisions serve as a blocklist for `quorate edge refresh`.
  */
 
 const PROGRAM = 'openbao';
 const LOG_TYPE = 'openbao_audit';
 const field = (path: string): string => `JsonExtract(evt.Line.Raw, "${path}")`;
 
-/** By the names that `quorate deploy haproxy` gives them. */
+/** The CrowdSec configuration files, by the names under which `quorate deploy haproxy` writes them. */
 export const CROWDSEC_FILES: Readonly<Record<string, object>> = {
   'crowdsec-acquis.yaml': { filenames: ['/var/log/openbao/audit.log'], labels: { type: PROGRAM } },
   'crowdsec-parser.yaml': {
@@ -21,7 +21,7 @@ export const CROWDSEC_FILES: Readonly<Record<string, object>> = {
       { meta: 'source_ip', expression: field('request.remote_address') },
       { meta: 'path', expression: field('request.path') },
       { meta: 'error', expression: field('error') },
-      // A refused secret id has no other error than this.
+      // A rejected secret ID is reported only in this field.
       { meta: 'refused', expression: field('response.data.error') },
       { target: 'evt.StrTime', expression: field('time') },
     ],

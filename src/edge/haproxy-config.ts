@@ -8,19 +8,23 @@ import {
 } from './proxy-topology.ts';
 import { BLOCKLIST_MAP_FILE } from './blocklist.ts';
 
-/** Connections that an address has beside those of its nodes: people, and tools that look after them. */
+/** Connections allowed per address beyond those of its nodes, for operators and monitoring tools. */
 const SPARE_CONNECTIONS = 20;
-/** Where `quorate.yaml` names no networks: many lists have these, as nobody comes from there on the Internet. */
+/**
+ * Exempt from blocklists if `quorate.yaml` names no networks. Many lists include these ranges, because they are not
+ * routed on the Internet.
+ */
 const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
 
 /**
- * `haproxy.cfg` for HAProxy from 2.6 on: TLS goes through untouched, and the PROXY protocol tells the servers who comes.
+ * Renders `haproxy.cfg` for HAProxy 2.6 and later. TLS is passed through, and the PROXY protocol gives the servers the
+ * client's address.
  */
 export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
   const { frontends, listen, leaderPort, proxies } = edge;
   const leader = leaderPort === undefined ? undefined : formatHostPort(listen, leaderPort);
   const [source] = proxies.length === 1 ? proxies : [];
-  // An address that changes is looked up again; HAProxy starts also while a name is not known.
+  // Host names are re-resolved at run time, and HAProxy starts even if one does not resolve.
   const isNamed = frontends.some(({ host }) => isIP(host) === 0);
   const server = ({ peer, host, port }: PeerHaproxyFrontend): string =>
     [
@@ -73,7 +77,7 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
 
 function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeProxyTopology): string[] {
   const most = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
-  // A list that has everybody's address, or 10.0.0.0/8, must not shut out the cluster's own nodes.
+  // A blocklist that contains every address, or 10.0.0.0/8, must not lock out the cluster's own nodes.
   const known = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));
   const own = known.length > 0 ? known : PRIVATE_NETWORKS;
   return [
@@ -88,7 +92,7 @@ function renderConnectionRules({ networks, otherNodes, connections, refuses }: E
     ...networks.map(
       ({ network, nodes }) => `  tcp-request connection set-var(sess.most) int(${most(nodes)}) if { src ${network} }`,
     ),
-    // Counted are those that are let in: nodes that try again and again are not shut out for it.
+    // Only accepted connections are counted, so that nodes are not locked out by their retries.
     `  tcp-request connection reject if ${renderLimitReached('conn_rate')} || ${renderLimitReached('conn_cur')}`,
     `  tcp-request connection track-sc0 ${STICK_TABLE_CLIENT_KEY} table addresses`,
   ];

@@ -1,14 +1,14 @@
 import { connect } from 'node:net';
 import { QuorateError } from '../core/errors.ts';
 
-/** HAProxy reads a command into one buffer (`tune.bufsize`, 16 KiB): so many characters of a map go at once. */
+/** The size of each chunk of a map. HAProxy reads a command into one buffer (`tune.bufsize`, 16 KiB). */
 const MAX_MAP_CHUNK_CHARACTERS = 12_000;
 const RUNTIME_API_TIMEOUT_MS = 30_000;
 
 /**
- * Puts `text` in the place of all that HAProxy has in the map `file`, in one step, without a reload (HAProxy 2.4 and later).
- * @param socket of its runtime API.
- * @throws QuorateError `server-unreachable` where nobody answers there, `server-error` for what it refuses.
+ * Atomically replaces the contents of HAProxy's map `file` with `text`, without a reload (HAProxy 2.4 and later).
+ * @param socket the path of the Runtime API socket.
+ * @throws QuorateError `server-unreachable` if HAProxy does not respond, `server-error` if it rejects a command.
  */
 export async function replaceHaproxyMap(socket: string, file: string, text: string): Promise<void> {
   const said = await sendRuntimeCommand(socket, `prepare map ${file}\n`);
@@ -54,7 +54,7 @@ function sendRuntimeCommand(path: string, command: string): Promise<string> {
     socket.on('end', () => {
       resolve(said);
     });
-    // It answers one command, and ends the connection.
+    // HAProxy responds to one command, and then closes the connection.
     socket.write(command);
   });
 }

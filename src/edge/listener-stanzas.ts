@@ -1,13 +1,16 @@
 import { isIP } from 'node:net';
 import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from './proxy-topology.ts';
 
-/** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
+/** A documentation address (RFC 5737), so that no client is trusted until the proxies are configured. */
 const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';
 
 /** The response header in which a listener names its peer. No endpoint of the API identifies a standby. */
 export const PEER_NAME_HEADER = 'X-Quorate-Peer';
 
-/** The `listener` stanza of each peer for the proxies, to stand beside its own; for OpenBao and HashiCorp Vault. */
+/**
+ * Renders a peer's `listener` stanzas for the proxies, to add beside its existing listener. They work in OpenBao and
+ * HashiCorp Vault.
+ */
 export function renderListenerStanza(
   { peer, host, port, clientsPort }: PeerHaproxyFrontend,
   edge: EdgeProxyTopology,

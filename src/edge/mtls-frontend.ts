@@ -38,7 +38,7 @@ export function renderMtlsFrontend(
     ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
     ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
     `  ${refuse(403, HAPROXY_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
-    // HAProxy's own 503 is a web page, which a booting node would take for a permanent error.
+    // HAProxy's default 503 is an HTML page, which a booting node would treat as a permanent error.
     `  ${refuse(503, HAPROXY_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
     "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
@@ -54,7 +54,7 @@ export function renderMtlsFrontend(
     '  option redispatch',
     `  default-server check inter 1s fastinter 200ms fall 2 rise 1 ssl verify required ca-file ${clients['servers-authority']} crt ${clients['proxy-certificate']}`,
     ...HAPROXY_INIT_STATE_DOWN_LINES,
-    // Else HAProxy would check the servers' certificates against the name by which a client calls the edge.
+    // Otherwise HAProxy would verify the servers' certificates against the name that the client used for the edge.
     '  .if version_atleast(3.3)',
     '  default-server no-sni-auto no-check-sni-auto',
     '  .endif',
@@ -68,8 +68,9 @@ export function renderMtlsFrontend(
 }
 
 /**
- * Limits each certificate, and each address by the nodes behind it. The servers cannot do the latter: a quota has one
- * rate for all addresses. As on the servers, a request counts towards one limit of its address.
+ * Renders request limits per certificate, and per address scaled by the nodes behind it. The servers cannot do the
+ * latter, because a quota has one rate for all addresses. As on the servers, a request counts towards only one of its
+ * address's limits.
  */
 function renderRequestLimits(edge: EdgeProxyTopology): {
   readonly tables: readonly string[];
@@ -121,7 +122,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
   };
 }
 
-/** Answers in the servers' error format, so that their clients show the text. */
+/** Returns a rule that responds in Vault's error format, so that Vault clients show the text. */
 const refuse = (status: number, text: string): string =>
   `http-request return status ${status} content-type application/json string '{"errors":["${text}"]}'`;
 

@@ -2,8 +2,8 @@ import { isIP } from 'node:net';
 import type { EdgeProxyTopology } from './proxy-topology.ts';
 
 /**
- * Where the servers are pods: the proxies reach the listeners for them, the servers reach each other, and nobody else
- * reaches them at all (a manifest of Kubernetes, NetworkPolicy of networking.k8s.io/v1).
+ * Builds a Kubernetes NetworkPolicy (networking.k8s.io/v1) for servers that run as pods. It allows only traffic from
+ * the proxies to their listeners, and between the servers.
  */
 export function buildServerNetworkPolicy(edge: EdgeProxyTopology): Readonly<Record<string, unknown>> | undefined {
   const { pods, proxies, frontends, clients } = edge;
@@ -26,9 +26,9 @@ export function buildServerNetworkPolicy(edge: EdgeProxyTopology): Readonly<Reco
       ...servers,
       policyTypes: ['Ingress'],
       ingress: [
-        // A rule without anybody in `from` would let in everybody.
+        // A rule with an empty `from` would allow all sources.
         ...(proxies.length === 0 ? [] : [fromProxies]),
-        // Each listener has the port above it for the cluster.
+        // Each listener uses the next port for cluster traffic.
         { from: [servers], ports: ports(frontends.flatMap(({ ownPort, port }) => [ownPort, ownPort + 1, port + 1])) },
       ],
     },

@@ -5,52 +5,52 @@ import { resolveMpcNodeAuth } from '../config/wallets.ts';
 import { QuorateError } from '../core/errors.ts';
 import { parseServerAddress } from '../vault/http/address.ts';
 
-/** A peer behind the proxies, and the frontend that leads to it alone. */
+/** A peer behind the proxies, and its dedicated frontend. */
 export interface PeerHaproxyFrontend {
   readonly peer: string;
-  /** What the proxies listen on: `:8201`, `10.0.0.9:8201`. */
+  /** The frontend's bind address, such as `:8201` or `10.0.0.9:8201`. */
   readonly bind: string;
-  /** Where the server is, and its listeners: for the proxies, and its own. */
+  /** The server's host. `port` is its listener for the proxies, and `ownPort` its existing listener. */
   readonly host: string;
   readonly port: number;
   readonly ownPort: number;
   readonly clientsPort: number;
-  /** In its certificate, where that is known. */
+  /** The name in the server's certificate, if known. */
   readonly serverName: string | undefined;
 }
 
 interface Network {
   readonly network: string;
-  /** Behind one address of it. */
+  /** The number of nodes behind each address of the network. */
   readonly nodes: number;
 }
 
-/** Requests that are counted together. */
+/** Paths that share a rate limit. */
 interface PathClass {
   readonly name: 'logins' | 'credentials';
-  /** What one node may ask for in a minute. */
+  /** The requests allowed per node per minute. */
   readonly perNode: number;
   readonly paths: readonly string[];
 }
 
-/** The proxies in front of one cluster, as `quorate.yaml` describes them, with everything that it leaves open. */
+/** The proxies in front of one cluster, as described in `quorate.yaml`, with defaults filled in. */
 export interface EdgeProxyTopology {
   readonly cluster: string;
   readonly proxies: readonly string[];
-  /** On which address they listen; empty for all. */
+  /** The address on which the proxies listen; empty for all addresses. */
   readonly listen: string;
   /** The port of the active node's frontend; undefined if a peer's frontend has that port. */
   readonly leaderPort: number | undefined;
   /** Whether the peers' addresses in `quorate.yaml` are those of their frontends, rather than of the servers. */
   readonly isAddressed: boolean;
   readonly frontends: readonly PeerHaproxyFrontend[];
-  /** Those inside of others come after them. */
+  /** Sorted so that a network comes after any network that contains it. */
   readonly networks: readonly Network[];
-  /** Behind an address that is in none of the networks. */
+  /** The number of nodes behind an address outside `networks`. */
   readonly otherNodes: number;
-  /** Whether lists say who is refused. */
+  /** Whether a blocklist is configured. */
   readonly refuses: boolean;
-  /** New connections of a node in ten seconds, and its open ones. */
+  /** A node's limit for new connections in ten seconds, and for open connections. */
   readonly connections: number;
   readonly classes: readonly PathClass[];
   /** The namespaces in which `quorate.yaml` logs in to this cluster. */
@@ -59,18 +59,18 @@ export interface EdgeProxyTopology {
   readonly walletPaths: readonly string[];
   readonly certificate: string;
   readonly key: string;
-  /** The frontend at which TLS ends. */
+  /** The frontend that terminates TLS. */
   readonly clients: EdgeProxyConfig['clients'];
-  /** Where the servers run in Kubernetes. */
+  /** The servers' pods, if they run in Kubernetes. */
   readonly pods: EdgeProxyConfig['pods'];
 }
 
 const FIRST_PORT = 8200;
 const SERVER_PORT = 8210;
 const CLIENTS_PORT = 8220;
-/** Where nothing is known of the networks, one address may be that of a whole data centre. */
+/** Applies if no networks are configured, when one address may serve a whole data centre. */
 const DEFAULT_NODES_PER_ADDRESS = 100;
-/** Where OpenBao's own packages put them. */
+/** The location that OpenBao's packages use. */
 const DEFAULT_TLS_PATH_PREFIX = '/opt/openbao/tls/tls';
 
 const DEFAULT_EDGE_CONFIG: EdgeProxyConfig = {
@@ -79,8 +79,9 @@ const DEFAULT_EDGE_CONFIG: EdgeProxyConfig = {
 };
 
 /**
- * @throws QuorateError `usage` where a peer has no address that TLS can go through to, or `servers` does not name all
- *   peers and no other.
+ * Resolves a cluster's edge configuration.
+ * @throws QuorateError `usage` if a peer's address is not HTTPS, `servers` does not list exactly the peers, or ports
+ * conflict.
  */
 export function resolveEdgeProxyTopology(config: Config, cluster: string, described: ClusterConfig): EdgeProxyTopology {
   const given = config.edge[cluster] ?? DEFAULT_EDGE_CONFIG;
@@ -122,11 +123,11 @@ export function resolveEdgeProxyTopology(config: Config, cluster: string, descri
   };
 }
 
-/** The most nodes that stand behind one address. */
+/** Returns the largest number of nodes behind one address. */
 export const getMaxMpcNodesPerIpAddress = ({ networks, otherNodes }: EdgeProxyTopology): number =>
   Math.max(otherNodes, ...networks.map(({ nodes }) => nodes));
 
-/** As HAProxy and servers write an address with a port. */
+/** Formats an address and port as HAProxy and Vault write them. */
 export const formatHostPort = (host: string, port: number): string =>
   `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
 
@@ -148,13 +149,14 @@ function describeFrontends(
   }
   const names = peers.map(({ name }) => name);
   const strange = Object.keys(servers).find((name) => !names.includes(name));
-  if (strange !== undefined) throw new QuorateError('usage', `edge: servers lists the unknown peer ${strange}`);
-  // Frontends on one port differ in their addresses.
+  if (strange !== undefined)
+    throw new QuorateError('usage', `the servers section under edge in quorate.yaml lists the unknown peer ${strange}`);
+  // Frontends that share a port bind to different addresses.
   const isByPort = new Set(addresses.map(({ port }) => port)).size === addresses.length;
   const frontends = addresses.map(({ peer, host, port, serverName }) => {
     const server = servers[peer];
     if (server === undefined) {
-      throw new QuorateError('usage', `edge: servers has no backend address for peer ${peer}`);
+      throw new QuorateError('usage', `the servers section under edge in quorate.yaml has no address for peer ${peer}`);
     }
     const bind = formatHostPort(isByPort ? listen : host, port);
     const { address, 'port': listener, 'own-port': ownPort, 'clients-port': clientsPort } = server;
@@ -165,8 +167,8 @@ function describeFrontends(
 }
 
 /**
- * A listener for the proxies takes the next port too (`renderListenerStanza`). A server whose port is taken by another one's
- * next port starts, is unsealed, and never reaches the other peers.
+ * Rejects port conflicts. A listener for the proxies also uses the next port (`renderListenerStanza`). A server whose
+ * port is another listener's next port starts and unseals, but never reaches the other peers.
  */
 function checkPorts(frontends: readonly PeerHaproxyFrontend[], hasClients: boolean): void {
   const taken = frontends.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
@@ -184,7 +186,10 @@ function checkPorts(frontends: readonly PeerHaproxyFrontend[], hasClients: boole
   }
 }
 
-/** What keeps HAProxy from taking every server for the leader until its first check, up to a second after each reload. */
+/**
+ * Keeps HAProxy from treating every server as the active node until its first health check, up to a second after each
+ * reload.
+ */
 export const HAPROXY_INIT_STATE_DOWN_LINES: readonly string[] = [
   '  .if version_atleast(3.1)',
   '  default-server init-state down',
@@ -195,7 +200,7 @@ const trimSlashes = (path: string): string => path.replace(/^\/+|\/+$/g, '');
 
 const parsePrefixLength = (network: string): number => Number(network.split('/')[1]);
 
-/** Where people and the nodes of wallets log in on this cluster, as far as `quorate.yaml` says. */
+/** Returns the auth mounts that `quorate.yaml` configures on this cluster, for people and for MPC nodes. */
 function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: ClusterConfig): readonly string[] {
   const paths = new Set<string>();
   const add = (mount: string, inside: string | undefined): void => {

@@ -5,13 +5,13 @@ interface Write {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
-/** Requests of any kind that one node may send in a minute: a boot takes a dozen. */
+/** The limit for one node's requests of any kind. A boot needs about a dozen. */
 export const REQUESTS_PER_MINUTE_PER_NODE = 600;
 const INTERVAL = '60s';
 
 /**
- * Not counted, so that load balancers and ceremonies get their answers. Whoever writes any field of `sys/quotas/config`
- * empties this list where it is left out (OpenBao 2.7.2), and it is the whole list that servers begin with.
+ * Paths exempt from rate limits, so that load balancers and ceremonies always get a response. This is the servers'
+ * whole default list. Any write to `sys/quotas/config` that omits the list empties it (OpenBao 2.7.2).
  */
 export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
   'sys/generate-recovery-token/attempt',
@@ -24,8 +24,9 @@ export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
 ];
 
 /**
- * The servers count each client address separately, but a quota has one rate for all addresses. That rate has to admit
- * the address with the most nodes, so every other address gets it too.
+ * Builds the writes that create the rate limit quotas. The servers count each client address separately, but a quota
+ * has one rate for all addresses. That rate must suit the address with the most nodes, so every other address gets it
+ * too.
  */
 export function buildRateLimitQuotaRequests(edge: EdgeProxyTopology): readonly Write[] {
   const nodes = getMaxMpcNodesPerIpAddress(edge);

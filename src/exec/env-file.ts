@@ -60,7 +60,7 @@ function parseEnvFile(content: string, path: string, warn: Warn): ReadonlyMap<st
   return variables;
 }
 
-/** No variable can contain NUL, and the error that Node throws for it quotes the value. */
+/** Rejects NUL, which no variable can contain. Node's own error for it would quote the value. */
 function assertNoNul(text: string, path: string): void {
   const offset = text.indexOf('\0');
   if (offset < 0) return;
@@ -69,7 +69,7 @@ function assertNoNul(text: string, path: string): void {
   });
 }
 
-/** Returns no name for a line that is ignored. */
+/** Parses a line's variable name. Returns no name if the line is ignored. */
 function parseName(line: string): { readonly name?: string; readonly warning?: string } {
   const name = trimSpaces(line.slice(0, Math.max(line.indexOf('='), 0))).replace(/^export[ \t]+/, '');
   if (name === '' || /:\s/.test(name)) return { warning: 'ignored, because it does not have the form NAME=value.' };
@@ -156,7 +156,7 @@ const countLines = (text: string): number => text.split('\n').length;
 
 const isSpace = (character: string | undefined): boolean => character === ' ' || character === '\t';
 
-/** Unlike `trim`, keeps other whitespace, as `parseEnv` does. A regular expression would take quadratic time. */
+/** Trims spaces and tabs only, as `parseEnv` does. A regular expression would take quadratic time. */
 function trimSpaces(text: string): string {
   let [start, end] = [0, text.length];
   while (isSpace(text[start])) start += 1;

@@ -1,21 +1,22 @@
 import { parseDuration } from '../core/duration.ts';
 import { ResponseFieldReader, isRecord } from '../vault/responses/field-reader.ts';
 
-/** What the store's metadata says of a secret; its value is never read for this. */
+/** A secret's KV metadata. Its value is never read for this. */
 export interface SecretMetadata {
-  /** As `bao kv get` takes it. */
+  /** The path, as for `bao kv get`. */
   readonly path: string;
-  /** `owner` and `rotate-every` of its `custom_metadata`, as somebody wrote them. */
+  /** The `owner` and `rotate-every` entries of `custom_metadata`, unvalidated. */
   readonly owner: string | undefined;
   readonly rotateEvery: string | undefined;
   readonly version: number;
-  /** Milliseconds since 1970: when this version was written. */
+  /** The time at which this version was written, in milliseconds since 1970. */
   readonly written: number;
 }
 
 /**
- * What a KV store of version 2 answers for `metadata/PATH`. Undefined where there is no current value: it was deleted, or
- * there are only metadata. @throws QuorateError `server-response`.
+ * Parses a KV version 2 response for `metadata/PATH`. Returns undefined if there is no current value: it was deleted,
+ * or only metadata exists.
+ * @throws QuorateError `server-response`.
  */
 export function parseSecretMetadata(path: string, data: unknown, now: number): SecretMetadata | undefined {
   const it = new ResponseFieldReader(data);
@@ -28,7 +29,7 @@ export function parseSecretMetadata(path: string, data: unknown, now: number): S
   const deleted = current.textIfAny('deletion_time');
   const isDestroyed = current.flagIfAny('destroyed');
   current.settle('the server', `the metadata of ${path}`);
-  // One that is deleted at a time to come is still there.
+  // A version with a future deletion time still exists.
   if (isDestroyed || (deleted !== undefined && !(Date.parse(deleted) > now))) return undefined;
   const noteOf = (name: string): string | undefined => {
     const note = isRecord(custom) ? custom[name] : undefined;
@@ -37,19 +38,19 @@ export function parseSecretMetadata(path: string, data: unknown, now: number): S
   return { path, owner: noteOf('owner'), rotateEvery: noteOf('rotate-every'), version, written };
 }
 
-/** `unclear`: nobody can tell when it is due, as what is written there is no time. */
+/** `unclear`: the due date is unknown, because `rotate-every` or the creation time is invalid. */
 export type SecretRotationStatus = 'due' | 'soon' | 'good' | 'unscheduled' | 'unclear';
 
 export interface RotationSchedule {
   /** Milliseconds since 1970. */
   readonly now: number;
-  /** Seconds: for secrets that do not say how often they are to be rotated. */
+  /** The rotation interval in seconds for secrets without `rotate-every`. */
   readonly every: number | undefined;
-  /** Seconds in which what becomes due is `soon`. */
+  /** A secret that becomes due within this many seconds is `soon`. */
   readonly within: number;
 }
 
-/** `due` in milliseconds since 1970, where that is known. */
+/** Returns a secret's rotation status, and its due date in milliseconds since 1970 if known. */
 export function evaluateRotationDue(
   { rotateEvery, written }: SecretMetadata,
   { now, every, within }: RotationSchedule,
@@ -57,7 +58,7 @@ export function evaluateRotationDue(
   const interval = rotateEvery === undefined ? every : parseDuration(rotateEvery);
   if (interval === undefined) return { state: rotateEvery === undefined ? 'unscheduled' : 'unclear', due: undefined };
   const due = written + interval * 1000;
-  // A time that cannot be read is none that is good.
+  // An unparsable creation time must not count as `good`.
   if (Number.isNaN(due)) return { state: 'unclear', due: undefined };
   return { state: due <= now ? 'due' : due <= now + within * 1000 ? 'soon' : 'good', due };
 }

@@ -8,15 +8,15 @@ import { unwrapResponseData } from '../vault/responses/parse.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import { type SecretMetadata, parseSecretMetadata } from './rotation-schedule.ts';
 
-/** Requests under way at once, and so connections: the server has others to serve. */
+/** Limits concurrent requests, and so connections, because the server has other clients. */
 const MAX_CONCURRENT_REQUESTS = 8;
-/** Stores of quorate itself, with nothing that anybody rotates: the ceremony lock, and what belongs to idempotency keys. */
+/** quorate's own mounts, for the ceremony lock and idempotency keys. They hold nothing to rotate. */
 const QUORATE_MOUNTS: ReadonlySet<string> = new Set(['quorate', 'quorate-db']);
 
 export interface SecretMetadataScan {
-  /** Those that have a value, by path. */
+  /** The secrets that have a current value, sorted by path. */
   readonly secrets: readonly SecretMetadata[];
-  /** Of which nothing is known. A path with a slash at its end is a folder with all that is in it. */
+  /** The paths that could not be checked. A path with a trailing slash covers a whole folder. */
   readonly unread: readonly Unread[];
 }
 
@@ -29,22 +29,23 @@ interface SurveyOptions {
   readonly signal: AbortSignal;
   /** Milliseconds since 1970, by the server's clock. */
   readonly now: number;
-  /** Told how many secrets were looked at so far. */
+  /** Called with the number of secrets checked so far. */
   readonly progress: (count: number) => void;
 }
 
-/** A secret, or with a slash at its end a folder; the store itself where `rest` is empty. */
+/** A secret, a folder if `rest` ends with a slash, or the whole mount if `rest` is empty. */
 interface KvLocation {
   readonly mount: string;
   readonly rest: string;
-  /** Whether somebody named it, and expects it to be there. */
+  /** Whether the user named this path, and so expects it to exist. */
   readonly isNamed: boolean;
 }
 
 /**
- * Looks at the metadata of secrets in KV stores of version 2, and at no value. A path that ends with a slash is a folder
- * with all that is in it, as is a store; any other is one secret. Without paths it is all stores that this login sees, but for quorate's own.
- * @throws QuorateError `denied` when the login has ended, `server-error`, `sealed`, and as a session does.
+ * Reads the metadata of secrets in KV version 2 stores, never their values. A mount, or a path with a trailing slash,
+ * is scanned recursively. Any other path is one secret. Without paths, scans all KV stores visible to the token except
+ * quorate's own.
+ * @throws QuorateError `denied` if the token is no longer valid, `server-error`, `sealed`, or a session's error.
  */
 export async function scanSecretMetadata(
   asker: VaultRequester,
@@ -72,7 +73,7 @@ export async function scanSecretMetadata(
   const miss = ({ mount, rest }: KvLocation, why: string): void => {
     unread.push({ path: `${mount}/${rest}`, why });
   };
-  /** `.data`; undefined where there is none, or it could not be read. */
+  /** Returns the response's `.data`, or undefined if the path does not exist or could not be read. */
   const ask = async (place: KvLocation, query: Readonly<Record<string, string>>): Promise<unknown> => {
     const asked = `${place.mount}/metadata/${place.rest}`;
     const reply = await asker.request('GET', asked, undefined, { signal, query }).catch((error: unknown) => {
@@ -85,7 +86,7 @@ export async function scanSecretMetadata(
     } else if (reply.status === 200) {
       return unwrapResponseData(reply.body);
     } else if (reply.status === 404) {
-      // What was listed may be gone by now, and a store may be empty.
+      // A listed secret may have been deleted since, and a mount may be empty.
       if (place.isNamed && place.rest !== '') miss(place, 'not there');
     } else if (reply.status === 403 && !isInvalidTokenResponse(reply)) {
       miss(place, 'denied');
@@ -116,7 +117,7 @@ export async function scanSecretMetadata(
   return { secrets, unread };
 }
 
-/** Servers deny everything to a token that they do not know. */
+/** Reports whether the token is invalid, in which case the server denies every request. */
 async function isTokenInvalid(asker: VaultRequester, signal: AbortSignal): Promise<boolean> {
   return isInvalidTokenResponse(await asker.request(...apiCall('tokenLookupSelf'), undefined, { signal }));
 }

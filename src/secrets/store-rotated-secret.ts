@@ -7,9 +7,8 @@ import { updateKvV2Entry, type VaultRequester, type KvV2Entry, type KvV2Location
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * The fields of a new value, as a program prints them. Undefined where they are no JSON object, or none that can be a value:
- * nothing in it, a field that is null or empty (what `jq` makes of an answer without that field), or a number that
- * JavaScript would change.
+ * Parses the fields that a rotation program printed. Returns undefined unless they form a non-empty JSON object, with
+ * no null or empty field (which `jq` prints for a missing one) and no integer that JavaScript would round.
  */
 export function parseSecretFields(printed: Uint8Array): Fields | undefined {
   const check = (_: string, value: unknown): unknown => {
@@ -26,14 +25,15 @@ export function parseSecretFields(printed: Uint8Array): Fields | undefined {
   }
 }
 
-/** Whether a secret has these fields, with these values. */
+/** Reports whether a secret has these fields with these values. */
 export const secretMatchesFieldValues = (data: unknown, fields: Fields): boolean =>
   isRecord(data) &&
   Object.entries(fields).every(([name, value]) => Object.hasOwn(data, name) && isDeepStrictEqual(data[name], value));
 
 /**
- * Checks that a hook's output changes at least one existing field. Other output, such as an API's error, would reset the
- * secret's age and leave the old value in use. @throws QuorateError `program-failed`.
+ * Checks that the rotation program's output changes at least one existing field. Storing other output, such as an API
+ * error, would reset the secret's age and leave the old value in use.
+ * @throws QuorateError `program-failed`.
  */
 export function assertRotationChangesSecret(path: string, data: unknown, fields: Fields): void {
   const existing = isRecord(data) ? data : {};
@@ -44,13 +44,13 @@ export function assertRotationChangesSecret(path: string, data: unknown, fields:
       hint: 'Nothing was written. Check that the rotation program generates a new value.',
     });
   }
-  // The printed names are not shown: a hook may print a secret as one.
+  // The printed field names are not shown, because a program may print a secret as a name.
   throw new QuorateError('program-failed', `the rotation program printed none of the fields of ${path}`, {
     hint: `Nothing was written. If the program created a new value, revoke it. The program must print at least one of these fields: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
   });
 }
 
-/** What may be over in a moment. */
+/** Errors that are worth retrying. */
 const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   ...(['server-unreachable', 'server-timeout', 'server-error', 'rate-limited'] as const),
   ...(['sealed', 'not-ready', 'leader-changed', 'outcome-unknown'] as const),
@@ -58,11 +58,12 @@ const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
 const STORE_TIMEOUT_MS = 60_000;
 
 /**
- * Gives a secret new fields, where nobody has written it since `read`; its other fields stay. A lost reply is settled by
- * looking. @param timeoutMs the time for which a server that does not answer is retried.
- * @returns the version that has them.
- * @throws QuorateError `outcome-unknown` when they may be stored now or later. With every other code they are not:
- *   `secret-conflict` when somebody else wrote, and as `updateKvV2Entry`.
+ * Writes new fields to a secret unless it has changed since `read`. Other fields are kept. After a lost response, reads
+ * the secret to learn the outcome.
+ * @param timeoutMs the time for which an unresponsive server is retried.
+ * @returns the version that has the new fields.
+ * @throws QuorateError `outcome-unknown` if the fields may be stored now or later. With any other code they are not
+ * stored: `secret-conflict` if another client wrote, and as `updateKvV2Entry`.
  */
 export async function storeSecretFields(
   asker: VaultRequester,
@@ -71,7 +72,7 @@ export async function storeSecretFields(
   fields: Fields,
   timeoutMs = STORE_TIMEOUT_MS,
 ): Promise<number> {
-  /** Whether a write has left of which nobody knows what came of it, and whether the last request was a refused write. */
+  /** `isOpen`: a write was sent and its outcome is unknown. `isRefused`: the last request was a rejected write. */
   const writes = { isOpen: false, isRefused: false };
   const watched: VaultRequester = {
     async request(method, ...call) {
@@ -92,7 +93,7 @@ export async function storeSecretFields(
       return undefined;
     }
     if (version === read.version && isRecord(data)) return { ...data, ...fields };
-    // A write of ours that is still on its way comes too late now.
+    // Any of our writes that is still in flight will now fail its check-and-set.
     throw new QuorateError(
       'secret-conflict',
       `another client changed ${place.mount}/${place.path} during the rotation`,

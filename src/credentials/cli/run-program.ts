@@ -16,7 +16,7 @@ import { listFailedRevocations, type CredentialReplacementPolicy } from '../repl
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 
-/** The options that the commands which run a program have in common. */
+/** Options shared by the commands that run a program. */
 export interface ExecCommandOptions extends ClusterSelection {
   readonly 'drain'?: string;
   readonly 'token-ttl'?: string;
@@ -29,21 +29,21 @@ export interface ExecCommandOptions extends ClusterSelection {
   readonly 'pristine'?: boolean;
 }
 
-/** The context of providers that a command creates. */
+/** The context that a command passes to its credential providers. */
 export interface ExecCredentialProviderContext extends CredentialProviderContext {
   /** Aborted when the run is cancelled or over. */
   readonly signal: AbortSignal;
-  /** Registers work for the time after all credentials are revoked. */
+  /** Registers a cleanup to run after all credentials are revoked. */
   readonly atEnd: (work: () => Promise<void>) => void;
 }
 
 interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   readonly command: readonly string[];
-  /** Called after the login. */
+  /** Provider factories, called after the login. */
   readonly providers: readonly ((
     context: ExecCredentialProviderContext,
   ) => CredentialProvider | Promise<CredentialProvider>)[];
-  /** Variables that hold no credential. */
+  /** Environment variables that are not credentials. */
   readonly plain?: ReadonlyMap<string, string>;
   readonly receipt?: (result: CredentialRunResult) => object;
   /** As in `ChildJobOptions`. */
@@ -54,7 +54,7 @@ interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 
   ) => Promise<void>;
 }
 
-/** quorate's own failure, as env(1) has it. */
+/** The exit status for a failure of quorate itself, as in env(1). */
 const EXEC_FAILED = 125;
 
 /** GitHub's runner sends SIGINT, then SIGTERM after 7.5 s, and kills the step after 10 s. */
@@ -63,7 +63,7 @@ const GITHUB_KILL_AFTER_MS = 4_000;
 /**
  * Logs in, runs a program with credentials, revokes them, and writes the receipt.
  * @returns the program's exit status, or 125 if a revocation was not confirmed.
- * @throws QuorateError `usage`; as the login and `runWithCredentials`.
+ * @throws QuorateError `usage`, or an error from the login or `runWithCredentials`.
  */
 export async function runProgram(
   context: CommandContext,
@@ -140,7 +140,7 @@ export async function runProgram(
       ?.write(Secret.fromText(`${JSON.stringify(request.receipt?.(result), null, 2)}\n`))
       .catch((error: unknown) => {
         rethrowUnlessQuorateError(error);
-        // The program's result and the revocations stand.
+        // A failed write does not affect the exit status or the revocations.
         warn(`the --receipt file could not be written: ${error.message}`);
       });
     return failed.length === 0 ? toShellExitStatus(result.program) : EXEC_FAILED;
@@ -151,7 +151,7 @@ export async function runProgram(
   }
 }
 
-/** All logins of a run share the cluster's connections, and `JobVaultLogin` revokes them. */
+/** Logs in for a run. All of its tokens share the cluster's connections, and `JobVaultLogin` revokes them. */
 async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobVaultLogin> {
   const { peers, auth } = await context.cluster(choice);
   const options = { unchecked: true, lasting: true, refusals: new Map() };

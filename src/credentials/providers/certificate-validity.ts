@@ -6,7 +6,7 @@ export interface CertificateValidity {
   readonly expiresAt: number;
 }
 
-/** Whether a stored certificate is fresh enough for a repeated job. */
+/** Reports whether a stored certificate is fresh enough to be reused by a repeated job. */
 export const isInFirstHalfOfValidity = ({ validFrom, expiresAt }: CertificateValidity): boolean =>
   Date.now() < (validFrom + expiresAt) / 2;
 

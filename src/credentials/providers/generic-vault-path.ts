@@ -34,7 +34,7 @@ import {
   selectSecretFields,
 } from './secret-fields.ts';
 
-/** One request to any path, and the fields that the program gets from its reply. */
+/** A request to an arbitrary Vault path, and the response fields to pass to the program. */
 export interface VaultPathCredentialSpec {
   readonly operation: 'read' | 'write';
   readonly path: string;
@@ -52,7 +52,7 @@ export function groupSecretSelectorsByPath(
 ): readonly VaultPathCredentialSpec[] {
   return [...Map.groupBy(selectors, ({ path }) => path)].map(([target, group]) => {
     const [path = '', ...query] = target.split('?');
-    // A form's + stands for a space, but here it is more likely part of base64.
+    // In a query, + encodes a space, but here it is more likely part of a base64 value.
     const entries = [...new URLSearchParams(query.join('?').replaceAll('+', '%2B'))];
     const parameters = Object.fromEntries(entries);
     if (Object.keys(parameters).length < entries.length || group.some(({ version }) => version !== undefined)) {
@@ -64,7 +64,7 @@ export function groupSecretSelectorsByPath(
         },
       );
     }
-    // Messages name the path, and parameters may be confidential.
+    // Strip the query: messages include the path, and parameters may be confidential.
     return { operation, path, parameters, selectors: group.map((selector) => ({ ...selector, path })), isWatched };
   });
 }
@@ -76,10 +76,10 @@ interface PathSecret {
 
 /** AWS clients would send the caller's session token together with the new keys. */
 const AWS_SESSION_VARIABLES = ['AWS_SESSION_TOKEN', 'AWS_SECURITY_TOKEN'];
-/** A static role's countdown, which differs in every reply. */
+/** The time until a static role's next rotation, which differs in every response. */
 const COUNTDOWN_FIELD = 'ttl';
 
-/** Provides fields of any path's reply. A lease is renewed and revoked; a static role's rotation is followed. */
+/** Provides response fields from any Vault path. Renews and revokes a lease, and follows a static role's rotations. */
 export function createVaultPathCredentialProvider(
   spec: VaultPathCredentialSpec,
   context: CredentialProviderContext,
@@ -93,7 +93,7 @@ export function createVaultPathCredentialProvider(
   const method = operation === 'read' ? 'GET' : 'POST';
 
   const readData = (reply: VaultResponse): ResponseFields => {
-    // A null, such as the session token of an IAM user, is no value.
+    // Drop null fields, such as the session token of an IAM user.
     const data = Object.fromEntries(Object.entries(getResponseData(reply)).filter(([, value]) => value !== null));
     if (reply.status === 200 && Object.keys(data).length > 0) return data;
     if (reply.status < 300) throw new QuorateError('server-response', `the response from ${path} contains no data`);
@@ -172,7 +172,10 @@ export function createVaultPathCredentialProvider(
   };
 }
 
-/** A read returns a stored secret, as with KV. A write may have created a credential that nothing revokes. */
+/**
+ * Describes a result without a lease. A read returns a stored secret, as with KV, but a write may have created a
+ * credential that cannot be revoked.
+ */
 function describeUnleased({ operation, path }: VaultPathCredentialSpec, expiresAt: number): RevocationResult {
   const facts = { revoked: 'no-lease' };
   if (operation === 'read') return { state: 'proved', facts, left: [] };
@@ -182,11 +185,14 @@ function describeUnleased({ operation, path }: VaultPathCredentialSpec, expiresA
   return describeRevocation({ subject, expiresAt }, { result: expiresAt < Date.now() ? 'expired' : 'expires' });
 }
 
-/** Revokes a token that the path has created. @throws QuorateError `usage` if there is one. */
+/**
+ * Rejects a response that contains a token, and revokes the token if the request created it.
+ * @throws QuorateError `usage`.
+ */
 async function assertNoToken(parent: VaultTokenSession, path: string, reply: VaultResponse): Promise<void> {
   const auth = parseAuthResponse(reply.body);
   if (auth === undefined) return;
-  // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
+  // A path such as renew-self returns the caller's token, which quorate must not revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
   const isGone = isCreated && (await revokeUnusedIssuedToken(parent, auth));
   const fate = isGone ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;

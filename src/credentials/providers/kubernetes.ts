@@ -26,7 +26,7 @@ interface Cluster {
   readonly ca: string | undefined;
 }
 
-/** The name of an account that the server created ends in a timestamp and 24 random characters (both servers). */
+/** Matches a generated service account name, which ends in a timestamp and 24 random characters (OpenBao and Vault). */
 const GENERATED_ACCOUNT = /-\d{10}-[a-z0-9]{24}$/;
 
 /**
@@ -72,14 +72,17 @@ export function createKubernetesCredentialProvider(
         secrets: [token],
         install: () => folder.write(reserved, { config: renderKubeconfig(found, active.secret) }),
       }),
-      // Nothing revokes the token of an account that stays.
+      // The token of a pre-existing service account cannot be revoked.
       ({ isLast }) =>
         active.revoke(isLast, `the Kubernetes token of ${account}`, { account }, !GENERATED_ACCOUNT.test(account)),
     );
   };
 }
 
-/** Takes the address from the settings, or else from the engine. @throws QuorateError `usage`, `server-error`. */
+/**
+ * Returns the API server's address and CA from the settings, or else from the engine's configuration.
+ * @throws QuorateError `usage`, `server-error`.
+ */
 async function findCluster(
   session: VaultRequester,
   spec: SecretsEngineRoleRequest,
@@ -101,7 +104,10 @@ async function findCluster(
   });
 }
 
-/** kubectl uses HTTP for an address without a scheme. @throws QuorateError `usage`. */
+/**
+ * Requires https://, because kubectl uses HTTP for an address without a scheme.
+ * @throws QuorateError `usage`.
+ */
 function assertHttps(cluster: Cluster): Cluster {
   if (/^https:\/\/[^/]/.test(cluster.server)) return cluster;
   throw new QuorateError('usage', 'the Kubernetes API server address does not begin with https://', {

@@ -22,7 +22,7 @@ import {
 
 export interface KvSecretProviderSpec {
   readonly selectors: readonly SecretFieldSelector[];
-  /** From env files and the environment, by variable. Selectors win over them. */
+  /** References from env files and the environment, by variable name. Selectors override them. */
   readonly templates: ReadonlyMap<string, EnvValueWithSecretReferences>;
   readonly isWatched: boolean;
 }
@@ -38,7 +38,7 @@ export function createKvSecretProvider(
   const deliver = createSecretFieldExporter(context.folder);
   const identify = ({ path, version = 0 }: SecretFieldSelector): string => `${version}:${path}`;
   const references = [...templates.values()].flat().filter((part) => typeof part !== 'string');
-  // Each secret is read once, so that its fields are of one version.
+  // Each secret is read once, so that all its fields come from the same version.
   const secrets = [...new Map([...references, ...selectors].map((one) => [identify(one), one])).values()];
 
   const readAll = async (options: VaultRequestOptions): Promise<SelectedSecretFields> => {
@@ -65,7 +65,7 @@ export function createKvSecretProvider(
   };
 }
 
-/** Reads secrets of KV versions 1 and 2, by the paths that `vault kv get` takes. */
+/** Reads KV version 1 and 2 secrets, addressed as in `vault kv get`. */
 class KvReader {
   readonly #session: VaultRequester;
   readonly #stores = new Map<string, KvMount>();

@@ -11,12 +11,12 @@ import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } fr
 import { readRoleOptionSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
-/** PEM texts, in the form that an idempotency key stores. */
+/** A certificate, its chain and its key in PEM format, as stored for an idempotency key. */
 export type CertificatePemBundle = Readonly<Record<'certificate' | 'chain' | 'key', string>>;
 
 export interface IssuedCertificate {
   readonly certificate: string;
-  /** The issuing CA first. */
+  /** The CA chain, starting with the issuing CA. */
   readonly chain: string;
   readonly key: Secret;
   readonly serial: string;
@@ -41,8 +41,9 @@ export const commonNameHint = ({ role }: SecretsEngineRoleRequest): string =>
   `Specify a common name: --cert ${role},common-name=app.internal`;
 
 /**
- * Issues a certificate with a key that the server generates. The request is repeatable: a lost reply held the only copy of
- * its key. @throws QuorateError as `secretsEngineError`; `server-response`.
+ * Issues a certificate with a key that the server generates. The request is safe to retry: a lost response held the
+ * only copy of the key.
+ * @throws QuorateError as `secretsEngineError`; `server-response`.
  */
 export async function issueCertificate(
   session: VaultRequester,
@@ -78,7 +79,10 @@ export async function issueCertificate(
   return parseCertificate({ certificate: pem(certificate), chain: issuers.map(pem).join(''), key: pem(key) });
 }
 
-/** Returns false also for a certificate that the server does not store (`no_store`). @throws QuorateError as `refusal`. */
+/**
+ * Reports whether a certificate is revoked. Returns false if the server does not store it (`no_store`).
+ * @throws QuorateError as `toResponseError`.
+ */
 export async function isCertificateRevoked(
   session: VaultRequester,
   mount: string,
@@ -91,7 +95,10 @@ export async function isCertificateRevoked(
   return Number(getResponseData(reply)['revocation_time']) > 0;
 }
 
-/** Revokes a certificate by its own key, which needs no power over other certificates, and wipes the key. Throws only bugs. */
+/**
+ * Revokes a certificate with revoke-with-key, which needs no permission to revoke other certificates, and wipes the
+ * key. Throws only on a bug.
+ */
 export async function revokeCertificate(
   session: VaultRequester,
   { mount, role }: SecretsEngineRoleRequest,

@@ -41,7 +41,7 @@ export function createPkiCertificateProvider(
     const issued = await issueCertificate(session, spec, options, isFirst ? context.warn : undefined);
     try {
       assertCertificateNotExpired(`${mount}/${role}`, issued.expiresAt);
-      // A role may need no name and still set a subject, so only the certificate shows whether it has one.
+      // A role may require no name and still set a subject, so check the issued certificate.
       const { subject, subjectAltName } = new X509Certificate(issued.certificate);
       if ([subject, subjectAltName].some(Boolean)) return issued;
       throw new QuorateError('usage', `role ${role} issued a certificate without a subject or alternative name`, {

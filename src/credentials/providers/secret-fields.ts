@@ -10,7 +10,7 @@ import {
   type EnvValueWithSecretReferences,
 } from '../parse-secret-references.ts';
 
-/** A secret's fields as text. Other values than strings are JSON. */
+/** A secret's fields as text. Non-string values are encoded as JSON. */
 export type SecretFields = ReadonlyMap<string, string>;
 
 export const toSecretFields = (data: object): SecretFields =>
@@ -25,7 +25,10 @@ export interface SelectedSecretFields {
   readonly secrets: readonly string[];
 }
 
-/** Fills selectors and templates. A later selector wins over an earlier one. @throws QuorateError `server-error`, `usage`. */
+/**
+ * Resolves selectors and templates to values. A later selector overrides an earlier one.
+ * @throws QuorateError `server-error`, `usage`.
+ */
 export function selectSecretFields(
   selectors: readonly SecretFieldSelector[],
   templates: ReadonlyMap<string, EnvValueWithSecretReferences>,

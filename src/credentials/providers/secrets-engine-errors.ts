@@ -4,8 +4,9 @@ import { isUnmountedPathResponse, toResponseError } from '../../vault/responses/
 import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 
 /**
- * Describes a request that a secrets engine refused, or that found no engine.
- * @param request such as `POST pki/issue/web`. @param hint for a refusal.
+ * Returns the error for a request that a secrets engine rejected, or that reached no engine.
+ * @param request such as `POST pki/issue/web`.
+ * @param hint the hint to use if the engine is mounted.
  */
 export function secretsEngineError(
   { mount, role }: Pick<SecretsEngineRoleRequest, 'mount' | 'role'>,

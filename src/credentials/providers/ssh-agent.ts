@@ -8,20 +8,20 @@ import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { Secret } from '../../core/secret.ts';
 
 const INSTALL_OPENSSH_HINT = 'Install OpenSSH (Debian: apt-get install openssh-client).';
-/** Who fails is noticed at once: this is for machines that are very busy. */
+/** Generous, for heavily loaded machines. A process that fails is detected immediately. */
 const AGENT_TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 2;
 
 /**
- * `ssh-add` looks for a certificate beside the file of a key, and here that file is a FIFO: the key is never on disk.
- * An anonymous pipe would not do: on macOS it has mode 0660, which `ssh-add` refuses.
+ * Passes the key to `ssh-add` through a FIFO, so that the key is never on disk. `ssh-add` looks for the certificate
+ * next to the key file. An anonymous pipe does not work: on macOS it has mode 0660, which `ssh-add` rejects.
  */
 const SSH_ADD_SCRIPT = `umask 077; mkfifo "$0" || exit; exec 3<&0; cat <&3 >"$0" &
 ssh-add -q -t "$1" "$0" </dev/null; status=$?; kill $! 2>/dev/null; exit $status`;
 
-/** An ssh-agent for one program. It ends with quorate, however that ends. */
+/** An ssh-agent dedicated to one program. It exits with quorate, even if quorate is killed. */
 export class PrivateSshAgent {
-  /** For SSH_AUTH_SOCK. */
+  /** The path for SSH_AUTH_SOCK. */
   readonly socket: string;
   readonly #folder: string;
   readonly #run: SubprocessRunner;
@@ -35,9 +35,13 @@ export class PrivateSshAgent {
     this.#keeper = keeper;
   }
 
-  /** @param folder of mode 0700. @throws QuorateError `program-missing`, `program-failed`. */
+  /**
+   * Starts the agent.
+   * @param folder a folder with mode 0700.
+   * @throws QuorateError `program-missing`, `program-failed`.
+   */
   static async start(folder: string, run: SubprocessRunner, path: string): Promise<PrivateSshAgent> {
-    // In the foreground, and ended by a shell that reads until quorate has ended.
+    // ssh-agent does not fork (-D). The shell kills it when quorate exits and so closes the shell's standard input.
     const script =
       'command -v ssh-agent >/dev/null || exit; ssh-agent -D -a "$0" >/dev/null 2>&1 & cat >/dev/null; kill $!; wait $!';
     const keeper = spawn('sh', ['-c', script, join(folder, 'agent')], {
@@ -59,7 +63,10 @@ export class PrivateSshAgent {
     return agent;
   }
 
-  /** Adds a key with its certificate, for so many seconds. @throws QuorateError `program-failed`. */
+  /**
+   * Adds a key and its certificate with a lifetime of `seconds`.
+   * @throws QuorateError `program-failed`.
+   */
   async add(key: Secret, certificate: string, seconds: number): Promise<void> {
     const file = join(this.#folder, `key-${(this.#number += 1)}`);
     await writeFile(`${file}-cert.pub`, certificate, { flag: 'wx', mode: 0o600 });
@@ -74,7 +81,10 @@ export class PrivateSshAgent {
     }).finally(() => Promise.all([file, `${file}-cert.pub`].map((path) => rm(path, { force: true }))));
   }
 
-  /** Ends it, and with it the keys. @returns whether it has ended. */
+  /**
+   * Stops the agent, which discards its keys.
+   * @returns whether the agent has exited.
+   */
   async stop(): Promise<boolean> {
     const { exitCode, signalCode } = this.#keeper;
     if (this.#keeper.pid === undefined || exitCode !== null || signalCode !== null) return !existsSync(this.socket);

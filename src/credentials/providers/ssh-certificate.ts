@@ -17,13 +17,14 @@ export interface SshCertificateDetails extends CertificateValidity {
 }
 
 export interface SignedSshKey {
-  /** The caller wipes it. */
+  /** The private key. The caller must wipe it. */
   readonly key: Secret;
   readonly certificate: string;
 }
 
 /**
- * Generates a key and has the server sign it. The request is repeatable: a second certificate is for the same key.
+ * Generates a key and has the server sign it. The request is safe to retry: a second certificate would be for the same
+ * key.
  * @throws QuorateError `usage`, `server-response`; as `secretsEngineError`.
  */
 export async function signNewSshKey(

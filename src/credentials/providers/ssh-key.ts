@@ -5,9 +5,9 @@ import { encodeSshStrings, encodeUint32 } from '../../core/ssh-wire-format.ts';
 export const SSH_KEY_TYPES = ['ecdsa', 'ed25519'] as const;
 
 export interface SshKeyPair {
-  /** A line of authorized_keys. */
+  /** The public key, as a line of authorized_keys. */
   readonly publicKey: string;
-  /** In a form that ssh-add reads. The caller wipes it. */
+  /** The private key, in a format that ssh-add reads. The caller must wipe it. */
   readonly privateKey: Secret;
 }
 

@@ -21,7 +21,9 @@ interface SshTools {
 
 type Identity = SignedSshKey & SshCertificateDetails & { readonly role: string };
 
-/** Provides SSH certificates in a private agent. They cannot be revoked, but their keys end with the agent. */
+/**
+ * Provides SSH certificates in a private agent. They cannot be revoked, but their keys are destroyed with the agent.
+ */
 export function createSshCertificateProvider(
   specs: readonly SecretsEngineRoleRequest[],
   { run, agent }: SshTools,
@@ -82,7 +84,7 @@ export function createSshCertificateProvider(
           serial,
           expires: new Date(expiresAt).toISOString(),
         }));
-        // The last credential's entry covers the agent, and so the earlier keys.
+        // The last credential's report covers the agent, and therefore the earlier keys too.
         if (!isLast) return { state: 'proved', facts: { certificates }, left: [] };
         const [isGone] = await Promise.all([running.stop(), ...roles.map(async ({ key }) => key?.clear())]);
         if (isGone) return { state: 'proved', facts: { certificates, agent: 'gone' }, left: [] };

@@ -20,7 +20,7 @@ import { missingCapabilityHint } from './secrets-engine-errors.ts';
 export interface TransitToken {
   readonly secret: Secret;
   readonly session: ClusterSession;
-  /** Milliseconds since 1970, at the time of issuance. */
+  /** The expiry as of issuance, in milliseconds since 1970. */
   readonly expiresAt: number;
   /** Whether it has reached its maximum TTL. */
   readonly isFinal: boolean;
@@ -30,7 +30,7 @@ export interface TransitToken {
 export const transitTokenRoleName = (mount: string, key: string): string =>
   `quorate-key.${mount.replaceAll('/', '.')}.${key}`;
 
-/** Short, because a token whose reply is lost is never renewed or revoked. This makes the request repeatable. */
+/** Short, because a token whose response is lost is never renewed or revoked. This makes the request safe to retry. */
 const INITIAL_TTL = '30s';
 
 export function wipeTransitToken({ secret, session }: Pick<TransitToken, 'secret' | 'session'>): void {
@@ -38,7 +38,11 @@ export function wipeTransitToken({ secret, session }: Pick<TransitToken, 'secret
   secret.wipe();
 }
 
-/** Renews a token to `ttlMs`. @returns undefined if the server rejects it. @throws QuorateError `usage` behind a forcing agent. */
+/**
+ * Renews a token to `ttlMs`.
+ * @returns undefined if the server rejects the token.
+ * @throws QuorateError `usage` if a Vault Agent forces its own token.
+ */
 export async function loadAndRenewTransitToken(
   parent: VaultTokenSession,
   text: string,
@@ -108,7 +112,7 @@ function explainRefusal({ errors }: VaultResponse, path: string): string {
   return missingCapabilityHint(path, 'update');
 }
 
-/** Revokes the token, verifies that, and wipes it. Throws only bugs. */
+/** Revokes the token, verifies the revocation, and wipes the token. Throws only on a bug. */
 export async function revokeTransitToken(
   key: string,
   token: TransitToken,
@@ -123,7 +127,7 @@ export async function revokeTransitToken(
       throw new QuorateError('server-error', 'the server still accepts the transit token after its revocation');
     if (wasAccepted) return true;
     if (Date.now() > token.expiresAt) return 'expired';
-    // The server rejects a valid token from another network in the same words.
+    // The server returns the same error for a valid token that is used from another network.
     throw new QuorateError('denied', 'the server no longer accepts the transit token from this machine');
   };
   const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));

@@ -14,7 +14,7 @@ import {
   revokeTransitToken,
 } from './transit-token.ts';
 
-/** The caller's settings that would send the token to another server or namespace. An agent's address wins over `ADDR`. */
+/** Inherited variables that would send the token to another server or namespace. `AGENT_ADDR` overrides `ADDR`. */
 const SERVER_VARIABLES = [
   ...['AGENT_ADDR', 'NAMESPACE', 'CACERT', 'CACERT_BYTES', 'CAPATH', 'SKIP_VERIFY', 'TLS_SERVER_NAME'],
   ...['CLIENT_CERT', 'CLIENT_KEY', 'PROXY_ADDR', 'HTTP_PROXY'],
@@ -46,7 +46,7 @@ export function createTransitTokenProvider(
       serialize: ({ secret }) => ({ token: secret.exposeText() }),
       discard: (unstored) => revokeTransitToken(keyName, unstored, revokeTimeoutMs),
     });
-    // A rejected renewal does not prove that the token has ended, so the revocation uses the last confirmed expiry.
+    // A rejected renewal does not prove that the token is invalid, so the revocation uses the last confirmed expiry.
     let confirmedExpiry = token.expiresAt;
     const renewer = new TokenOrLeaseRenewer({
       subject: `the token for ${keyName}`,

@@ -23,7 +23,7 @@ export const databaseAddressOptions = {
   ...databaseCaOption,
 } as const;
 
-/** A password from a 0600 file, or asked for; never from the command line. The caller wipes it. */
+/** Reads a password from a 0600 file or a prompt, never from the command line. The caller must wipe it. */
 export async function readPassword(
   context: CommandContext,
   file: string | undefined,
@@ -34,9 +34,9 @@ export async function readPassword(
 }
 
 /**
- * Where this machine reaches a connection's database, and how it verifies that: as `--target` and `--database-ca` say,
- * else as the server does.
- * @param setupCa the authority of the setup file, absolute.
+ * Returns the address and CA with which this machine connects to a connection's database. `--target` and
+ * `--database-ca` override Vault's connection settings.
+ * @param setupCa the absolute path of the CA file named in the setup file.
  * @throws QuorateError `database-target-unknown`, and as `resolveDatabaseTlsFiles`.
  */
 export async function resolveConnectionAddress(
@@ -55,28 +55,30 @@ export async function resolveConnectionAddress(
     const adopt = (pem: string): Promise<Pick<DatabaseAddress, 'authority'>> => Promise.resolve({ authority: pem });
     return resolveDatabaseTlsFiles(context, requireSingleHost(target), { given, theirs: authority, adopt });
   }
-  // It says why it cannot be taken.
+  // Throws an error that explains why the settings give no usable address.
   return parseConnectionSettings(settings);
 }
 
-/** What a target says of the authority, and the server's connection. */
+/** The sources for a database's CA certificate, besides its address. */
 interface KnownAuthority {
-  /** `--database-ca`, or the setup's. */
+  /** The CA file from `--database-ca` or the setup file. */
   readonly given: string | undefined;
-  /** In PEM: what the server itself verifies the database by, where it tells. */
+  /** The PEM CA certificate with which Vault verifies the database, if Vault returns it. */
   readonly theirs?: string | undefined;
-  /** Takes that where this machine does not trust it by itself. Without it nothing can be done with it. */
+  /**
+   * Adopts Vault's CA certificate if this machine does not already trust it. If absent, an untrusted CA is an error.
+   */
   readonly adopt?: (pem: string) => Promise<Pick<DatabaseAddress, 'caFile' | 'authority'>>;
 }
 
-/** libpq's word, from version 16 on, for what the machine trusts. Older ones, and other drivers, want its file. */
+/** The sslrootcert value for the system's CAs in libpq 16 and later. Older versions and other drivers need a file. */
 const SYSTEM = 'system';
 
 /**
- * The target with the file by which this machine and its programs verify the database. libpq trusts nobody by default,
- * and other drivers somebody else each.
- * @throws QuorateError `database-authority-unknown` when the database is known to be verified by none of those that this
- *   machine trusts; `file-missing`, `file-invalid`.
+ * Adds the CA file and client certificate with which this machine's programs connect to the database. libpq trusts no
+ * CA by default, and other drivers each trust a different set.
+ * @throws QuorateError `database-authority-unknown` if the database's CA is known to be untrusted on this machine;
+ * `file-missing`, `file-invalid`.
  */
 export async function resolveDatabaseTlsFiles(
   context: CommandContext,
@@ -96,7 +98,7 @@ async function resolveDatabaseCa(
   const verifies = target.tls === 'verify-ca' || target.tls === 'verify-full';
   if (!verifies || target.host.startsWith('/')) return target;
   const isLibpq = target.engine === 'postgresql';
-  // The file in the home may be for other databases: what the server knows of this one comes first.
+  // ~/.postgresql/root.crt may be for other databases, so Vault's CA for this database takes precedence.
   const home = isLibpq && theirs === undefined ? homeFile(context, 'root.crt') : undefined;
   const named = [asked, isLibpq ? context.env['PGSSLROOTCERT'] : undefined, home].find(
     (one) => one !== undefined && one !== '',
@@ -113,20 +115,20 @@ async function resolveDatabaseCa(
     if (adopt === undefined) throw untrusted(target);
     return { ...place, ...(await adopt(theirs)) };
   }
-  // Node's drivers bring authorities of their own.
+  // Node's drivers have built-in CAs.
   if (first === undefined) return place;
   if (target.engine !== 'postgresql') return { ...place, caFile: first };
   const databases = await loadDatabaseDrivers();
   for (const caFile of files) {
     const isTrusted = await isDatabaseCertificateTrusted(databases, { ...place, caFile });
     if (isTrusted === true) return { ...place, caFile };
-    // Whoever reaches it, from another machine perhaps, may have a file of their own.
+    // The database is unreachable from here. The client, perhaps on another machine, may have its own CA file.
     if (isTrusted === undefined) return place;
   }
   throw untrusted(target);
 }
 
-/** By the first host that answers. */
+/** Checks the certificate of the first host that responds. Returns undefined if no host does. */
 async function isDatabaseCertificateTrusted(
   databases: DatabaseConnector,
   target: DatabaseAddress,
@@ -140,7 +142,7 @@ async function isDatabaseCertificateTrusted(
 
 const stripWhitespace = (pem: string): string => pem.replaceAll(/\s/g, '');
 
-/** The client certificate that programs of libpq would show, for quorate's own logins. */
+/** Returns the client certificate that libpq programs would present, for use in quorate's own database connections. */
 export function findLibpqClientCertificate(
   context: CommandContext,
   { engine }: DatabaseAddress,
@@ -154,14 +156,14 @@ export function findLibpqClientCertificate(
   return { clientCertificate: { certificate: files.certificate, key: files.key } };
 }
 
-/** Where libpq looks when it is told nothing. */
+/** Returns the path of a file in libpq's default folder, ~/.postgresql, if the file exists. */
 function homeFile({ env }: CommandContext, name: string): string | undefined {
   const { HOME: home = '' } = env;
   const file = join(home, '.postgresql', name);
   return home !== '' && existsSync(file) ? file : undefined;
 }
 
-/** Programs read PEM alone. */
+/** Returns `path` if the file contains a PEM certificate. Programs read no other format. */
 async function pemFile(path: string): Promise<string> {
   if ((await readCertificates(path)).includes('-----BEGIN CERTIFICATE')) return path;
   throw new QuorateError('file-invalid', `${path} contains no PEM certificate`);

@@ -15,7 +15,7 @@ export const databaseMountOption = {
   mount: { value: 'PATH', description: 'mount path of the database engine (default: database)' },
 } as const;
 
-/** Options that say which variables hold what, and where the database is. */
+/** Options that map credential fields to variables, and give the database's address. */
 export const databaseEnvVariableOptions = {
   preset: {
     value: 'NAME',
@@ -37,7 +37,7 @@ export const databaseEnvVariableOptions = {
   ...databaseCaOption,
 } as const;
 
-/** The options of a database credential that a program gets. */
+/** Options for passing a database credential to a program and verifying its revocation. */
 export const databaseExecOptions = {
   'file': {
     value: 'KIND',
@@ -52,25 +52,37 @@ export const databaseExecOptions = {
   },
 } as const;
 
-/** The seconds that an option was given. @throws QuorateError `usage`. */
+/**
+ * Parses a duration option into seconds.
+ * @throws QuorateError `usage`.
+ */
 export function parseDurationSeconds(option: string, text: string, least = 0): number {
   return parseDurationOption(option, text, '30s or 2m', least);
 }
 
-/** A path segment, so that no role or mount names something else, and no token: messages name roles. @throws QuorateError `usage`. */
+/**
+ * Validates a role name. It must be one path segment, so that it cannot address another path, and must not look like a
+ * token, because messages include it.
+ * @throws QuorateError `usage`.
+ */
 export function parseDatabaseRoleName(role: string): string {
   if (/^[A-Za-z0-9_][A-Za-z0-9_.-]*$/.test(role) && !isTokenLike(role)) return role;
   throw new QuorateError('usage', 'a role name may contain only letters, digits, dots, - and _');
 }
 
-/** A lease's id, and nothing else that may be secret: messages name leases. @throws QuorateError `usage`. */
+/**
+ * Validates a lease ID. Messages include it, so any other value, which might be a secret, is rejected.
+ * @throws QuorateError `usage`.
+ */
 export function parseLeaseId(id: string): string {
   const [, mount] = /^(.+)\/creds\/[A-Za-z0-9_.-]+\/[A-Za-z0-9_.-]+$/.exec(id) ?? [];
   if (mount !== undefined && isMount(mount)) return id;
   throw new QuorateError('usage', 'invalid lease ID; expected one such as database/creds/app-read/Q0ur8tE');
 }
 
-/** Servers take nearly anything in the path of a mount, blanks and letters of all languages too. */
+/**
+ * Reports whether `path` is a valid mount path. Servers accept nearly anything, including spaces and non-ASCII letters.
+ */
 function isMount(path: string): boolean {
   return path
     .split('/')
@@ -83,7 +95,10 @@ export function parseDatabaseMount(mount = 'database'): string {
   throw new QuorateError('usage', '--mount must be a path such as database or team/database');
 }
 
-/** Undefined where neither presets nor names were given: the database's own kind decides. @throws QuorateError `usage`. */
+/**
+ * Parses `--preset` and `--env`. Returns undefined if neither was given, so that the database type's default applies.
+ * @throws QuorateError `usage`.
+ */
 export async function parseEnvVariableMapping(values: {
   readonly preset?: readonly string[];
   readonly env?: readonly string[];
@@ -106,7 +121,7 @@ export async function parseEnvVariableMapping(values: {
   return mapping;
 }
 
-/** What programs of a kind of database read; nothing where the database is not known. */
+/** Returns the variables that clients of the database type read, or none if the database is unknown. */
 export async function getDefaultEnvVariableMapping(
   target: DatabaseAddress | undefined,
 ): Promise<EnvVariableToFieldMap> {

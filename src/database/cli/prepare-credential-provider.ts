@@ -18,8 +18,9 @@ export interface DatabaseCredentialOptions extends DatabaseAddressOptionValues {
 }
 
 /**
- * Checks a database's options before the login.
- * @returns a function that creates its provider. @throws QuorateError `usage`, `environment-hostile`, `file-missing`.
+ * Validates the database options before the login.
+ * @returns a function that creates the provider.
+ * @throws QuorateError `usage`, `environment-hostile`, `file-missing`.
  */
 export async function prepareDatabaseCredentialProvider(
   context: CommandContext,

@@ -19,7 +19,7 @@ import {
 import { findLibpqClientCertificate, resolveDatabaseTlsFiles } from './connection-options.ts';
 import { getDefaultEnvVariableMapping } from './options.ts';
 
-/** The options that say where a database is, and what a program is to know of it. */
+/** Options that give a database's address, and select the connection details that the program receives. */
 export interface DatabaseAddressOptionValues {
   readonly 'preset'?: readonly string[];
   readonly 'env'?: readonly string[];
@@ -33,31 +33,32 @@ interface TargetSearch {
   readonly caller: VaultSession;
   readonly mount: string;
   readonly role: string;
-  /** Undefined where the database's own kind decides. */
+  /** Undefined to use the database type's default variables. */
   readonly mapping: EnvVariableToFieldMap | undefined;
   readonly signal: AbortSignal;
 }
 
 interface CredentialDeliveryOptions {
-  /** What the program reads, as the option and its value: `--file pgpass`. */
+  /** The option and value that select the output, such as `--file pgpass`. */
   readonly kind?: string;
-  /** All that is known, in a file or a URL. */
+  /** Whether the output, a file or a URL, contains all connection details. */
   readonly isWhole: boolean;
-  /** Whether the reader decides for itself how the database is verified, as that of JSON. */
+  /** Whether the consumer decides for itself how to verify the database, as with JSON output. */
   readonly isData: boolean;
-  /** Has the program verify the database by what the server knows. */
+  /** Writes Vault's CA certificate for the database to a file that the program can use. */
   readonly adopt?: (pem: string) => Promise<Pick<DatabaseAddress, 'caFile'>>;
 }
 
-/** What says nothing of how the database is verified. */
+/** Fields that carry no TLS verification settings. */
 const PLAIN: readonly CredentialFieldName[] = [
   ...(['username', 'password', 'host', 'port', 'database', 'target_session_attrs', 'lease'] as const),
 ];
 
 /**
- * Where a program finds the database of a role, with the authority that it is verified by where the program is told that,
- * or quorate logs in. A program may know the authority by itself: where quorate has no need of it, that is a warning.
- * @throws QuorateError as `discoverDatabaseAddress`, `parseDatabaseAddress`, `assertOutputOptionsMatchDatabase` and `resolveDatabaseTlsFiles`; `usage`.
+ * Returns the address of a role's database. Resolves its CA too if the program receives TLS settings or quorate logs
+ * in. An untrusted CA is only a warning unless quorate logs in, because the program may trust that CA itself.
+ * @throws QuorateError as `discoverDatabaseAddress`, `parseDatabaseAddress`, `assertOutputOptionsMatchDatabase` and
+ * `resolveDatabaseTlsFiles`; `usage`.
  */
 export async function resolveDatabaseAddress(
   context: CommandContext,
@@ -85,7 +86,7 @@ export async function resolveDatabaseAddress(
   if (logsIn) requireSingleHost(target);
   const names = isData ? {} : (mapping ?? (await getDefaultEnvVariableMapping(target)));
   const isTold = Object.values(names).some((one) => !PLAIN.includes(one));
-  // Clients of Redis have no common word for an authority: only quorate itself has a use for it.
+  // Redis clients have no common setting for a CA file, so only quorate itself can use one.
   const isOfUse = logsIn || ((isWhole || isTold) && (target.engine !== 'redis' || adopt !== undefined));
   if (!isOfUse && given === undefined) return target;
   try {
@@ -97,16 +98,19 @@ export async function resolveDatabaseAddress(
   }
 }
 
-/** What a program that is about to run needs to find its database. */
+/** The database address and the file folder for a program that is about to run. */
 interface ProgramDatabaseTarget {
-  /** Undefined where nobody needs to know. Fails as `resolveDatabaseAddress`. */
+  /** Undefined if the address is not needed. Rejects as `resolveDatabaseAddress`. */
   readonly target: Promise<DatabaseAddress | undefined>;
-  /** For files that the program reads; made when it is first asked for. */
+  /** Returns the folder for files that the program reads, and creates it on the first call. */
   readonly folder: () => Promise<CredentialFolder>;
   readonly close: () => Promise<void>;
 }
 
-/** Looks for it while a credential is prepared: a program that could not verify its database needs none. */
+/**
+ * Starts resolving the address while the credential is being prepared. If the program could not verify its database, it
+ * needs no credential.
+ */
 export function resolveDatabaseAddressForExec(
   context: CommandContext,
   values: DatabaseAddressOptionValues & { readonly file?: string; readonly fd?: string },
@@ -134,7 +138,7 @@ export function resolveDatabaseAddressForExec(
   return {
     ...{ target, folder },
     async close() {
-      // It may be about to make the folder.
+      // Wait for the lookup, which may be about to create the folder.
       await target.catch(() => undefined);
       await (await made?.catch(() => undefined))?.remove();
     },

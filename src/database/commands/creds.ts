@@ -43,7 +43,7 @@ const options = {
 } as const;
 type Values = OptionValues<typeof options>;
 
-/** `quorate db creds ROLE`: one credential, in the words of whatever reads it. */
+/** `quorate db creds ROLE`: issues one credential and writes it in the requested format. */
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role of the database secrets engine' }],
   options,
@@ -93,7 +93,7 @@ export const command = defineCommand({
         try {
           const text = await renderCredential(credential, target, format, mapping);
           try {
-            // First, so that the lease is on record before the password can be used.
+            // Write the receipt first, so that the lease is recorded before the password can be used.
             await receipt?.write(renderReceipt(role, credential));
             if (format === 'github') await mask(context, credential, target);
             await sink.write(text);
@@ -107,7 +107,7 @@ export const command = defineCommand({
           credential.password.wipe();
         }
       } catch (error) {
-        // Nothing hangs on a login that was made for this alone.
+        // No credential depends on a token that was created only for this request, so revoke it.
         if (own && values['idempotency-key'] === undefined) {
           await (await import('../../vault/auth/token-lifecycle.ts')).tryRevokeOwnToken(caller, accessor);
         }
@@ -123,7 +123,7 @@ export const command = defineCommand({
 });
 
 function resolveFormat(context: CommandContext, values: Values): Format {
-  // json and yaml are formats of every command, and come by the way of those.
+  // json and yaml are global output formats, so they arrive in `context.output`.
   const asked = FORMATS.find((one) => one === values.format);
   return asked ?? (context.output.format === 'yaml' ? 'yaml' : 'json');
 }
@@ -152,7 +152,10 @@ async function openSink(context: CommandContext, values: Values, format: Format)
   return { write: async (text) => stdout.write(text), end: () => Promise.resolve() };
 }
 
-/** Where the database is, as far as the format has a place for it. @throws QuorateError as `resolveDatabaseAddress`. */
+/**
+ * Returns the database's address if the format uses it.
+ * @throws QuorateError as `resolveDatabaseAddress`.
+ */
 async function resolveTargetForFormat(
   context: CommandContext,
   values: Values,
@@ -166,18 +169,18 @@ async function resolveTargetForFormat(
     return await resolveDatabaseAddress(context, values, search, {
       kind: `--format ${format}`,
       isWhole: format === 'url' || format === 'my.cnf',
-      // A pgpass file says nothing of how the database is verified.
+      // A pgpass file has no TLS settings.
       isData: isData || format === 'pgpass',
     });
   } catch (error) {
-    // Names of one's own may do without.
+    // Custom variables and my.cnf may not need the address.
     const isOptional = values.target === undefined && (search.mapping !== undefined || format === 'my.cnf');
     if (isOptional && isQuorateError(error, 'database-target-unknown')) return undefined;
     throw error;
   }
 }
 
-/** The text to write; the caller wipes it. */
+/** Renders the credential. The caller must wipe the result. */
 async function renderCredential(
   credential: DatabaseCredential,
   target: DatabaseAddress | undefined,
@@ -205,13 +208,13 @@ async function renderCredential(
     import('../output/credential-fields.ts'),
   ]);
   const login = mapping ?? (await getDefaultEnvVariableMapping(target));
-  // A later step revokes it by its id.
+  // A later CI step revokes the credential by its lease ID.
   const names: EnvVariableToFieldMap =
     format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
   return Secret.fromText(renderCredentialText(format, toCredentialFields(credential, target), names));
 }
 
-/** Contains no secret, so it needs no wiping. */
+/** Renders the receipt. It contains no secret, so it needs no wiping. */
 function renderReceipt(role: string, { username, lease }: DatabaseCredential): Secret {
   const receipt = { role, lease: lease.id, username, expires: new Date(lease.expires).toISOString() };
   return Secret.fromText(`${JSON.stringify(receipt, null, 2)}\n`);
@@ -243,7 +246,9 @@ async function issueOnly(
   }
 }
 
-/** Nobody has the credential that could not be written: it must not live on. One by key waits for the next try. */
+/**
+ * Revokes a credential that could not be written. A credential with an idempotency key is kept for the next attempt.
+ */
 async function revokeUndeliveredCredential(
   context: CommandContext,
   caller: VaultSession,

@@ -46,7 +46,10 @@ const options = {
 } as const;
 type Values = OptionValues<typeof options>;
 
-/** `quorate db doctor ROLE`: a credential from its making to its end, and what earlier ones have left; 5 for a fault. */
+/**
+ * `quorate db doctor ROLE`: tests a credential from issuance to revocation, and looks for leftovers of earlier ones.
+ * Exits with 5 on a problem.
+ */
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role of the database secrets engine' }],
   options,
@@ -92,7 +95,9 @@ export const command = defineCommand({
   },
 });
 
-/** What the role should be able to do; and as the setup file has them, the database's authority and who may use the role. */
+/**
+ * The role's expected privileges and, from the setup file, the database's CA and the auth roles that may use the role.
+ */
 interface RoleExpectations {
   readonly expectation: DatabaseRoleTemplateName | undefined;
   readonly ca?: string | undefined;
@@ -130,7 +135,7 @@ async function promptForAdmin(context: CommandContext, values: Values): Promise<
   return { password, open: (target) => databases.open(target, user, password) };
 }
 
-/** One after the other; an empty answer leaves one, and all after it. */
+/** Offers to drop the users one by one. An empty answer keeps that user and all remaining ones. */
 async function offerToDrop(
   context: CommandContext,
   users: readonly DynamicDatabaseUser[],

@@ -37,7 +37,7 @@ const options = {
 } as const;
 type Values = OptionValues<typeof options>;
 
-/** `quorate db exec ROLE -- CMD...`: a credential that lives as long as one program. */
+/** `quorate db exec ROLE -- CMD...`: runs a program with a credential that is revoked when the program exits. */
 export const command = defineCommand({
   arguments: [
     { name: 'ROLE', description: 'a role of the database secrets engine' },

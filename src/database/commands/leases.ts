@@ -7,7 +7,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption } from '../cli/options.ts';
 
-/** `quorate db leases`: what lives, per role; 2 while any is stuck. */
+/** `quorate db leases`: lists the leases of each role. Exits with 2 if any revocation is overdue. */
 export const command = defineCommand({
   arguments: [
     { name: 'ROLE', optional: true, variadic: true, description: 'list only the leases of these roles (default: all)' },

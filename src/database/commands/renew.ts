@@ -7,7 +7,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { parseLeaseId, parseDurationSeconds } from '../cli/options.ts';
 
-/** `quorate db renew LEASE...`: lengthens leases, as far as their maximum goes. */
+/** `quorate db renew LEASE...`: renews leases, up to their maximum TTL. */
 export const command = defineCommand({
   arguments: [{ name: 'LEASE', variadic: true, description: 'a lease ID, as printed by quorate db creds' }],
   options: {
@@ -28,7 +28,7 @@ export const command = defineCommand({
     const { signal } = context;
     const rows: { lease: string; seconds: number; expires: string; atMaximum: boolean }[] = [];
     for (const id of ids) {
-      // 0 is the server's word for the time that the role gives.
+      // An increment of 0 requests the role's TTL.
       const { lease } = await renewLease(caller, id, by, { signal }, explainDatabaseRenewalError);
       const state = await lookUpLease(caller, id, { signal });
       if (state === undefined) throw unknownLeaseError(id);

@@ -29,7 +29,7 @@ const options = {
 } as const;
 
 interface Row extends RevocationByIdempotencyKeyResult {
-  /** The server did not know the lease: a mistyped id must not look like a revoked credential. */
+  /** Set if the server had no such lease, so that a mistyped ID does not look like a revoked credential. */
   readonly unknown?: true;
 }
 
@@ -42,7 +42,7 @@ function shown({ lease, at, unknown }: Row): readonly string[] {
   ];
 }
 
-/** `quorate db revoke LEASE...`: waits for the database's own answer, and sees that the server knows the lease no more. */
+/** `quorate db revoke LEASE...`: revokes leases synchronously, and verifies that the server no longer has them. */
 export const command = defineCommand({
   arguments: [{ name: 'LEASE', optional: true, variadic: true, description: 'a lease ID' }],
   options,
@@ -98,7 +98,7 @@ function keyOf(values: OptionValues<typeof options>): Named | undefined {
   return { key, role: parseDatabaseRoleName(role), mount: parseDatabaseMount(mount) };
 }
 
-/** All are tried, whatever becomes of one; the first failure is told at the end. */
+/** Tries to revoke every lease, even after a failure, and throws the first failure at the end. */
 async function revokeAll(
   caller: VaultSession,
   ids: readonly string[],
@@ -123,7 +123,7 @@ async function revokeAll(
   return rows;
 }
 
-/** False where the login may not look. */
+/** Reports whether the server has no such lease. Returns false if the lookup is denied or fails. */
 async function isUnknownLease(caller: VaultSession, id: string, timeout: number): Promise<boolean> {
   try {
     return (await lookUpLease(caller, id, { timeout })) === undefined;

@@ -33,7 +33,7 @@ const options = {
   ...databaseMountOption,
   'second-admin': {
     value: 'NAME',
-    description: 'another database administrator, who can reset the password if it is lost',
+    description: "a second database administrator, who can reset Vault's database password if the rotation loses it",
   },
   'second-admin-password-file': {
     value: 'FILE',
@@ -57,7 +57,7 @@ const options = {
     value: 'MOUNT/NAME',
     repeat: true,
     description:
-      'confirm that this other connection is to a different database server, although its account has the same name',
+      'confirm that the connection MOUNT/NAME has the same account name but uses a different database server',
   },
   'accept-sessions': {
     description: "rotate even if other clients have sessions open with the connection's database account",
@@ -70,7 +70,7 @@ const options = {
 } as const;
 type Values = OptionValues<typeof options>;
 
-/** `quorate db rotate-root CONNECTION`: a new password for the server's own account on the database, known to it alone. */
+/** `quorate db rotate-root CONNECTION`: gives Vault's database account a new password that only Vault knows. */
 export const command = defineCommand({
   arguments: [{ name: 'CONNECTION', description: "the database connection's name, as in the setup file" }],
   options,
@@ -143,7 +143,10 @@ export const command = defineCommand({
   },
 });
 
-/** Accounts of a cloud's identity service log in without one. @throws QuorateError `database-account-unfit`. */
+/**
+ * Rejects an account that logs in through a cloud identity service, and so has no password.
+ * @throws QuorateError `database-account-unfit`.
+ */
 function assertUsesPassword({ name, username, settings }: DatabaseConnectionConfig): void {
   const details = (settings['connection_details'] ?? {}) as Readonly<Record<string, unknown>>;
   const { auth_type: type } = details;
@@ -155,7 +158,10 @@ function assertUsesPassword({ name, username, settings }: DatabaseConnectionConf
   );
 }
 
-/** @throws QuorateError `database-account-unfit`. What could not be looked at is said. */
+/**
+ * Checks that no other connection uses the account, and warns about paths that the token may not read.
+ * @throws QuorateError `database-account-unfit`.
+ */
 async function assertNoOtherConnectionUsesAccount(
   context: CommandContext,
   caller: VaultSession,
@@ -174,9 +180,9 @@ async function assertNoOtherConnectionUsesAccount(
 }
 
 interface Described {
-  /** Connections of setup files with the same account. */
+  /** Connections in the setup files that use the same account. */
   readonly described: readonly ConnectionSharingDatabaseAccount[];
-  /** The authority that the connection's own setup file names. */
+  /** The CA file named in this connection's setup file. */
   readonly ca: string | undefined;
 }
 
@@ -235,8 +241,8 @@ async function agreeRepair(
       hint: `The server can no longer create, renew or revoke credentials of the connection ${name}. Run the same command with --repair: the second administrator then sets a new password, which only the server gets.`,
     });
   }
-  context.output.say(`Vault has no working password for ${username}. The second administrator can set a new password,`);
-  context.output.say('which is sent to the server and never shown.');
+  context.output.say(`Vault has no working password for ${username}.`);
+  context.output.say('The --second-admin account can set a new one, which only Vault will know.');
   await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
 
@@ -260,8 +266,8 @@ function lines(
 }
 
 /**
- * Redis and Valkey have a changed password until they restart, then the old one again, unless their users are saved. That
- * saves the users of credentials as well, which would come back with a restart after they were revoked.
+ * Rejects Redis and Valkey, which revert to the old password on restart unless their ACL users are saved. Saving also
+ * persists dynamic users, and a restart would restore them after their revocation.
  * @throws QuorateError `database-account-unfit`.
  */
 function assertPasswordSurvivesRestart({

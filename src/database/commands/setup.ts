@@ -24,7 +24,7 @@ import {
 import { recordPlannedVaultChanges } from '../../cli/record-planned-vault-changes.ts';
 import { loadDatabaseDrivers } from '../drivers/load-drivers.ts';
 
-/** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
+/** `quorate db setup FILE`: configures the database secrets engine from a reviewed file, or reports the differences. */
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'the setup file: connection, database roles and auth roles' }],
   options: {
@@ -70,7 +70,7 @@ export const command = defineCommand({
     const leftovers = await findStaleResourcesIfPermitted(context, 'auth roles and database roles', () =>
       findObsoleteDatabaseResources(session, setup, context.signal),
     );
-    // Before the changes are listed, which can fill screens.
+    // Read the password before listing the changes, which can fill several screens.
     const isWritten = values.check !== true && (fresh || values['new-password'] === true);
     const password = isWritten ? await readSecretFile(loaded.passwordFile) : undefined;
     try {

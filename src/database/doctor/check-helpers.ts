@@ -17,34 +17,34 @@ export interface DatabaseDoctorRequest {
   readonly databases: DatabaseConnector;
   readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseAddress>;
   readonly expectation: DatabaseRoleTemplateName | undefined;
-  /** Seconds. */
+  /** A job's typical duration, in seconds. */
   readonly jobLength: number | undefined;
-  /** Those that the setup describes for the role. */
+  /** The token lifetimes of the auth roles that the setup file defines for this role. */
   readonly logins: readonly TokenLifetime[];
-  /** An administrator's session, to see the users where a role cannot (MySQL). */
+  /** Opens an administrator's session, to list users where a dynamic user cannot (MySQL). */
   readonly admin: ((target: DatabaseAddress) => Promise<DatabaseSession>) | undefined;
   readonly signal: AbortSignal;
 }
 
-/** Milliseconds for all tries to revoke a credential that was made for the test. */
+/** The total timeout for revoking a test credential. */
 export const TEST_REVOKE_TIMEOUT_MS = 15_000;
 
 export interface DatabaseDoctorCheckContext {
-  /** Of the credential that is examined. */
+  /** The session of the credential under test. */
   readonly session: DatabaseSession;
-  /** Its login in another database of the server. */
+  /** Logs in with the same credential to another database on the database server. */
   readonly openOther: (database: string) => Promise<DatabaseSession>;
-  /** An administrator's, where one was named, who sees more. */
+  /** The session of the administrator, if one was named, who can see more. */
   readonly admin: DatabaseSession | undefined;
-  /** Whether users are not dropped while something needs them as definer (MariaDB and MySQL). */
+  /** Whether revocation keeps users that are the definer of an object (MariaDB and MySQL). */
   readonly keepsDefiners: boolean;
-  /** Whether it makes tables for others. */
+  /** Whether the role is a migration role, which creates tables for other roles. */
   readonly migrates: boolean;
-  /** How the connection names its users. */
+  /** The pattern of the connection's user names. */
   readonly pattern: UsernamePattern | undefined;
 }
 
-/** By what each one looks at, for a warning where the database does not allow it. */
+/** Checks, keyed by their subject. The key appears in the warning if the database does not allow the check. */
 export type NamedDatabaseChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
 
 interface ServerRole extends RoleTtls {
@@ -53,7 +53,10 @@ interface ServerRole extends RoleTtls {
   readonly revocation: readonly string[];
 }
 
-/** @throws QuorateError `denied`, `server-error` (no such role), and as a request does. */
+/**
+ * Reads a role.
+ * @throws QuorateError `denied`, `server-error` (no such role), or a request's error.
+ */
 export async function readDatabaseRole(
   caller: VaultSession,
   mount: string,
@@ -75,7 +78,7 @@ export async function readDatabaseRole(
   };
 }
 
-/** A role's credential, logged in, with what it turned out to be able to do. */
+/** A test credential with its open session and its probed privileges. */
 export interface LoggedInTestUser {
   readonly live: ServerRole;
   readonly target: DatabaseAddress;
@@ -91,7 +94,7 @@ export const undroppedTestObjectWarning = (kind: string, name: string): Finding 
     `DROP ${kind.toUpperCase()} ${name}`,
   );
 
-/** @param ids of sessions whose user was dropped: neither PostgreSQL nor MySQL ends them by that. */
+/** @param ids the IDs of sessions whose user was dropped. Neither PostgreSQL nor MySQL terminates them on a drop. */
 export function reportOpenSessionsOfDeletedUsers(ids: readonly string[], fix: string): readonly Finding[] {
   if (ids.length === 0) return [];
   const text = formatCount(ids.length, 'session of a dropped user is', 'sessions of dropped users are');

@@ -28,18 +28,17 @@ import { evaluateSqlPrivileges, probeSqlPrivileges } from './privileges.ts';
 
 interface DatabaseRoleReport {
   readonly findings: readonly Finding[];
-  /** Those that have neither a lease nor a session: they can be dropped. */
+  /** Users with neither a lease nor a session, which can be dropped. */
   readonly droppable: readonly DynamicDatabaseUser[];
   readonly target: DatabaseAddress;
 }
 
 /**
- * Makes a credential of the role, logs in with it, tries what it can do, revokes it and sees that it is gone; then looks
- * for what earlier ones have left.
- * @throws QuorateError as `readDatabaseRole` and `readDatabaseConnection`; `database-denied`, `database-failed` and
- *   `database-unreachable` where trying it ended early, `lease-unrevoked` when the credential then stayed;
- *   `cancelled`, or `credential-reply-lost` when that came while one was made. What is wrong with the role is in the
- *   findings.
+ * Issues a credential for the role, logs in, probes its privileges, revokes it and verifies the revocation. Then looks
+ * for leftovers of earlier credentials. Problems with the role are returned as findings.
+ * @throws QuorateError as `readDatabaseRole` and `readDatabaseConnection`; `database-denied`, `database-failed` or
+ * `database-unreachable` if the test was cut short, and `lease-unrevoked` if the credential then could not be revoked;
+ * `cancelled`, or `credential-reply-lost` if cancelled during a credential request.
  */
 export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise<DatabaseRoleReport> {
   const { caller, mount, role, jobLength, signal } = request;
@@ -57,7 +56,7 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
     const text = "the database receives new users' passwords in plaintext and may log them";
     findings.push(warningFinding('password-log', text, hiding));
   }
-  // Before anything is made: an administrator's password may be mistyped.
+  // List the users before issuing a credential, in case the administrator's password is mistyped.
   let users = await listDynamicUsers(request, connection, target);
   const credential = await issueTestCredential(request, findings);
   if (credential !== undefined) {
@@ -84,7 +83,7 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
       }
       await checkRevocation(request, { target: place, credential, hasEntered: session !== undefined }, findings);
     } catch (error) {
-      // Whatever could not be found out: the credential goes before anything is said.
+      // Revoke the test credential before reporting any error.
       await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
       throw error;
     } finally {
@@ -136,8 +135,8 @@ async function logInAsTestUser(
 }
 
 /**
- * What could keep the role's users from being revoked, and what earlier ones have left. Changes nothing. Managed databases
- * do not show everything to everybody: then that is a warning.
+ * Checks for obstacles to revoking the role's users, and for leftovers of earlier users. Changes nothing. A check that
+ * the database does not allow, as on some managed databases, becomes a warning.
  * @throws QuorateError `database-unreachable`, `database-timeout`.
  */
 async function checkDatabaseServer(
@@ -176,14 +175,14 @@ async function checkDatabaseServer(
   }
 }
 
-/** What ends sessions, which no engine does by itself when their user is dropped. */
+/** Hints on how to terminate the sessions that stay open after their user is dropped. */
 const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
   postgresql:
     "The revocation statements need SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}' before DROP ROLE, like those of quorate db setup.",
   mysql:
     "In MariaDB, the revocation statements need KILL HARD CONNECTION USER '{{name}}'@'%', like those of quorate db setup. In MySQL, the connection's account also needs CONNECTION_ADMIN: see quorate db setup FILE --account-sql.",
   redis: "Check whether this database version closes a deleted user's sessions.",
-  // Observed on MongoDB 8.0: sessions and logins alike.
+  // Observed on MongoDB 8.0, for both open sessions and new logins.
   mongodb:
     'Another mongos accepts a dropped user for up to 30 s: lower its userCacheInvalidationIntervalSecs, or use the same mongos as the Vault server.',
 };
@@ -191,7 +190,7 @@ const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
 interface Ending {
   readonly target: DatabaseAddress;
   readonly credential: DatabaseCredential;
-  /** Without that a refusal proves nothing. */
+  /** Whether the user could log in before the revocation. If not, a rejection afterwards proves nothing. */
   readonly hasEntered: boolean;
 }
 
@@ -239,7 +238,10 @@ async function checkRevocation(
   }
 }
 
-/** Undefined where nobody may look, or the names tell nothing. Every user of PostgreSQL sees the names of all. */
+/**
+ * Lists the connection's dynamic users. Returns undefined if no session may list users, or their names cannot be
+ * recognised. In PostgreSQL, every user can list all user names.
+ */
 async function listDynamicUsers(
   { admin }: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,
@@ -258,7 +260,10 @@ async function listDynamicUsers(
   }
 }
 
-/** The users were listed before the leases are: one whose lease was just issued has it by now. */
+/**
+ * Checks for overdue leases and orphaned users. The users were listed before the leases, so a just-created user's lease
+ * is already listed.
+ */
 async function checkLeasesAndOrphans(
   { caller, mount, admin, signal }: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,

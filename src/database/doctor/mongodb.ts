@@ -9,7 +9,7 @@ import {
 
 const FIX = 'Check the roles in the creation statement:';
 
-/** What the role should and should not be able to do in `database`, against the rights that MongoDB counts. */
+/** Compares the privileges that MongoDB reports for `database` with those expected of the role. */
 export async function checkMongodbPrivileges(
   session: DatabaseSession,
   database: string,
@@ -27,7 +27,7 @@ export async function checkMongodbPrivileges(
       findings.push(
         errorFinding(
           'power',
-          `the role has ${power}, which no job needs`,
+          `the role has ${power}, which an application should not have`,
           `${FIX} remove the role that grants this privilege.`,
         ),
       );
@@ -53,7 +53,7 @@ export async function checkMongodbPrivileges(
     findings.push(
       errorFinding(
         'ddl',
-        'the role can administer the database, but is not a migration role',
+        'the role can administer the database, which only a role with the migration template should do',
         `${FIX} remove dbAdmin.`,
       ),
     );
@@ -62,7 +62,10 @@ export async function checkMongodbPrivileges(
   return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
 }
 
-/** @throws QuorateError `database-denied` when the session may not see them. */
+/**
+ * Lists the users.
+ * @throws QuorateError `database-denied` if the session may not list them.
+ */
 export async function listMongodbUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [row = {}] = await session.query(JSON.stringify({ usersInfo: 1 }));
   const busy = new Set((await listMongodbSessions(session)).map(({ user }) => user));
@@ -71,7 +74,7 @@ export async function listMongodbUsers(session: DatabaseSession): Promise<readon
   }));
 }
 
-/** Nobody owns anything here. */
+/** Drops a user. MongoDB users own no objects. */
 export async function dropMongodbUser(session: DatabaseSession, name: string): Promise<'dropped'> {
   await session.query(JSON.stringify({ dropUser: name }));
   return 'dropped';

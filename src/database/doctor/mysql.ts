@@ -34,7 +34,10 @@ export function buildMysqlChecks({
   };
 }
 
-/** In a GRANT `_` and `%` stand for any characters, in the name of any database, unless a backslash is before them. */
+/**
+ * Checks for grants that match other databases. In a GRANT, `_` and `%` in a database name are wildcards unless escaped
+ * with a backslash.
+ */
 async function otherDatabases(session: DatabaseSession): Promise<readonly Finding[]> {
   const granted = await session.query(
     `SELECT DISTINCT table_schema AS name FROM information_schema.schema_privileges WHERE grantee = ${CURRENT_GRANTEE_SQL}`,
@@ -65,13 +68,13 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
 
 const literal = (part: string): string => (part.at(-1) ?? '').replace(/[\\^$.*+?()[\]{}|/]/, '\\$&');
 
-/** Whose rights count when somebody uses one of these; once that user is gone, it fails for everybody. */
+/** Lists the objects that run with their definer's privileges. They fail for all users once the definer is dropped. */
 const DEFINED = `SELECT 'view' AS kind, table_schema AS place, table_name AS name, definer FROM information_schema.views
   UNION ALL SELECT lower(routine_type), routine_schema, routine_name, definer FROM information_schema.routines
   UNION ALL SELECT 'trigger', trigger_schema, trigger_name, definer FROM information_schema.triggers
   UNION ALL SELECT 'event', event_schema, event_name, definer FROM information_schema.events`;
 
-/** A name may have an @ in it, a host has none. */
+/** Returns the user part of `user@host`. A user name may contain an @, but a host cannot. */
 const nameOf = (account: string): string => account.slice(0, account.lastIndexOf('@'));
 
 async function brokenObjects(
@@ -126,8 +129,8 @@ interface Made {
 }
 
 /**
- * Has the user make a view and a procedure, as a migration does, and uses them once its lease is revoked: in MariaDB and
- * MySQL they work with the rights of whoever made them, and fail for everybody when that user is gone.
+ * Creates a view and a procedure as the test user, as a migration would, and uses them after its lease is revoked. In
+ * MariaDB and MySQL they run with their definer's privileges, and fail for all users once the definer is dropped.
  */
 export async function checkMysqlObjectsSurviveRevocation(
   request: DatabaseDoctorRequest,
@@ -138,7 +141,7 @@ export async function checkMysqlObjectsSurviveRevocation(
   const [schema] = rights.makes;
   if (request.expectation !== 'migration' || schema === undefined) return;
   if (revocationSqlPreservesMysqlDefiners(live.revocation)) {
-    // To try it would leave a user behind.
+    // Testing this would leave a locked user behind.
     findings.push(
       okFinding(
         'definer',
@@ -158,7 +161,7 @@ export async function checkMysqlObjectsSurviveRevocation(
   if (made.length === 0) return;
   await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
     (error: unknown) => {
-      // It is tried again, and told, at the end.
+      // The revocation is retried and reported at the end.
       if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     },
   );

@@ -13,13 +13,16 @@ import type { DatabaseLeaseSummary } from '../lease.ts';
 import { dropMongodbUser, listMongodbUsers } from './mongodb.ts';
 import { dropRedisUser, buildRedisUsernamePattern, listRedisUsers } from './redis.ts';
 
-/** How a connection names its users: what matches was made by it, or by another one with the same template. */
+/**
+ * The pattern of a connection's user names. A match was created by this connection, or by another with the same
+ * template.
+ */
 export interface UsernamePattern {
-  /** With a group `time`: when the user was made, in seconds since 1970. */
+  /** Has a group `time`: the user's creation time, in seconds since 1970. */
   readonly regexp: RegExp;
 }
 
-/** Undefined where the names of a connection tell too little. */
+/** Returns the pattern of a connection's user names, or undefined if they cannot be recognised or lack a timestamp. */
 export function getConnectionUsernamePattern(
   { usernameTemplate, allowedRoles }: Pick<DatabaseConnectionConfig, 'usernameTemplate' | 'allowedRoles'>,
   engine: DatabaseEngine,
@@ -27,15 +30,18 @@ export function getConnectionUsernamePattern(
   return engine === 'redis' ? buildRedisUsernamePattern(allowedRoles) : parseUsernameTemplate(usernameTemplate, engine);
 }
 
-/** The plugins' own (OpenBao 2.7.2). MySQL's is cut at 32 characters, which takes the time away. */
+/**
+ * The plugins' default username templates (OpenBao 2.7.2). MySQL's is truncated to 32 characters, which removes the
+ * timestamp.
+ */
 const DEFAULTS: Readonly<Record<Exclude<DatabaseEngine, 'redis'>, string | undefined>> = {
   postgresql: '{{printf "v-%s-%s-%s-%s" (.DisplayName | truncate 8) (.RoleName | truncate 8) (random 20) (unix_time)}}',
   mysql: undefined,
-  // Vault 1.14.0, whose own puts hyphens for dots.
+  // From Vault 1.14.0, whose template also replaces dots with hyphens.
   mongodb: '{{printf "v-%s-%s-%s-%s" (.DisplayName | truncate 15) (.RoleName | truncate 15) (random 20) (unix_time)}}',
 };
 
-/** Undefined for a template that tells too little, or that is not understood. */
+/** Converts a username template to a pattern. Returns undefined if it has no timestamp or unsupported syntax. */
 export function parseUsernameTemplate(
   template: string | undefined,
   engine: keyof typeof DEFAULTS,
@@ -54,11 +60,11 @@ export function parseUsernameTemplate(
     if (value === undefined) return undefined;
     source += value + escapeRegExp(parts[index + 1] ?? '');
   }
-  // Without the time nobody can tell an old user from a new one; twice the same group is no expression.
+  // Exactly one timestamp is needed: without it a user's age is unknown, and a repeated group name is a syntax error.
   return source.split('(?<time>').length === 2 ? { regexp: new RegExp(`^${source}$`) } : undefined;
 }
 
-/** One part of a name, as an expression. */
+/** Converts one template expression to a regular expression, or returns undefined if it is unsupported. */
 function piece(call: string): string | undefined {
   const [first = '', ...filters] = call.split('|').map((one) => one.trim().replaceAll(/\s+/g, ' '));
   if (first === 'unix_time' && filters.length === 0) return '(?<time>[0-9]{9,11})';
@@ -73,16 +79,19 @@ function piece(call: string): string | undefined {
   return undefined;
 }
 
-/** A user of the database that a connection seems to have made. */
+/** A database user whose name matches a connection's username pattern. */
 export interface DynamicDatabaseUser {
   readonly name: string;
-  /** Seconds since 1970. */
+  /** The creation time, in seconds since 1970. */
   readonly made: number;
   readonly hasSession: boolean;
   readonly canLogIn: boolean;
 }
 
-/** @throws QuorateError `database-denied` when the session may not see the users. */
+/**
+ * Lists the users that match the pattern.
+ * @throws QuorateError `database-denied` if the session may not list users.
+ */
 export async function findDynamicUsers(
   session: DatabaseSession,
   engine: DatabaseEngine,
@@ -107,7 +116,7 @@ export async function findDynamicUsers(
     const made = regexp.exec(name)?.groups?.['time'];
     if (made === undefined || users.some((one) => one.name === name)) continue;
     const locked = engine === 'mysql' && (await isLocked(session, name, host));
-    // What it made would fail without it.
+    // A locked definer is kept on purpose: its objects would fail without it.
     if (locked && definers.has(`${name}@${host}`)) continue;
     users.push({ name, made: Number(made), hasSession: truth(row['busy']), canLogIn: truth(row['opens']) && !locked });
   }
@@ -122,14 +131,20 @@ async function isLocked(session: DatabaseSession, name: string, host: string): P
 
 const truth = (value: unknown): boolean => value === true || Number(value) === 1;
 
-/** A credential that is being made has no lease yet; both times are the server's. */
+/**
+ * Newer users are ignored, because a credential being created has no lease yet. The name's timestamp and the lease's
+ * issue time both come from Vault.
+ */
 const MIN_ORPHAN_AGE_SECONDS = 120;
-/** Its lease is issued a moment after its SQL has begun; leaders' clocks may differ. */
+/**
+ * The window in seconds for matching a lease to a user. A lease is issued just after its SQL starts, and the active
+ * nodes' clocks may differ.
+ */
 const [EARLIER, LATER] = [5, 60];
 
 /**
- * Those for which there is no lease: none was issued around the time that is in the name. A user that came to life in
- * the same minute as one with a lease is not found; none that has a lease ever is.
+ * Returns the users for which no lease was issued around the timestamp in their name. It may miss an orphan created in
+ * the same minute as a leased user, but never returns a user that has a lease.
  * @param now seconds since 1970.
  */
 export function filterOrphanedUsers(
@@ -161,8 +176,8 @@ export function reportOrphanedUsers(
 }
 
 /**
- * Drops a user that owns nothing, with what was granted to it.
- * @throws QuorateError `database-denied`, `database-failed` (it owns something, or is somebody's grantor).
+ * Drops a user and its grants. Returns `owner`, and keeps the user, if it owns or defines any object.
+ * @throws QuorateError `database-denied`, `database-failed` (objects or grants still depend on the user).
  */
 export async function dropDatabaseUser(
   session: DatabaseSession,

@@ -21,7 +21,7 @@ import {
 import { generateTestObjectName } from './privileges.ts';
 
 const quote = createIdentifierQuoter('postgresql');
-/** So many other databases are logged in to. */
+/** The maximum number of other databases to log in to. */
 const MAX_OTHER_DATABASES = 10;
 
 export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedDatabaseChecks {
@@ -34,7 +34,10 @@ export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedD
   };
 }
 
-/** A role can be dropped only once it owns nothing in any database, and a statement reaches only its own. */
+/**
+ * Checks whether the user can create tables in other databases. A role can be dropped only if it owns nothing in any
+ * database, and revocation statements run in only one.
+ */
 async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT datname AS name FROM pg_database
@@ -44,7 +47,7 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
   const findings: Finding[] = [];
   for (const name of rows.map((row) => String(row['name']))) {
     const other = await openOther(name).catch((error: unknown) => {
-      // pg_hba.conf may let it into its own alone.
+      // pg_hba.conf may restrict the user to its own database.
       if (isQuorateError(error)) return undefined;
       throw error;
     });
@@ -70,7 +73,10 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
   return findings;
 }
 
-/** Users of the connection that have something in another database, where no revocation statement reaches it. */
+/**
+ * Reports the connection's users that have objects or privileges in another database, which revocation statements
+ * cannot reach.
+ */
 async function blockedUsers({ session, pattern }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   if (pattern === undefined) return [];
   const rows = await session.query(
@@ -104,8 +110,8 @@ async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly F
 }
 
 /**
- * Who owns tables that it can read, and will make others that it cannot. Superusers are left out: they make tables for
- * many purposes.
+ * Reports owners whose existing tables the role can read, but whose future tables it cannot. Superusers are excluded,
+ * because they create tables for many purposes.
  */
 async function checkAccessToNewTables(session: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await session.query(
@@ -136,7 +142,10 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
   });
 }
 
-/** Groups that read tables where a migration makes others, and will not be able to read those. */
+/**
+ * Reports groups that can read a schema's existing tables, but not the tables that the migration role will create
+ * there.
+ */
 async function checkReadersOfNewTables(session: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT DISTINCT n.nspname AS place, r.rolname AS reader, current_user AS owner
@@ -162,8 +171,8 @@ const defaults = (owner: string, place: string, readers: string): string =>
   `ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA ${quote(place)} GRANT SELECT ON TABLES TO ${readers}`;
 
 /**
- * Has the user own a table when its lease is revoked, as a migration does that makes one under its own name: in
- * PostgreSQL a user that owns anything cannot be dropped.
+ * Revokes the test user while it owns a table, as after a migration that creates one under the user's own name.
+ * PostgreSQL cannot drop a user that owns objects.
  */
 export async function checkRevocationOfTableOwner(
   request: DatabaseDoctorRequest,
@@ -175,23 +184,20 @@ export async function checkRevocationOfTableOwner(
   if (schema === undefined) return;
   const handsOver = live.revocation.some((one) => /\b(?:REASSIGN|DROP)\s+OWNED\b/i.test(one));
   if (request.expectation !== 'migration') {
-    // What it would leave behind belongs to nobody who could remove it from here.
+    // Do not create a test table: it would pass to an owner that this command cannot act as, and could not be dropped.
     if (!handsOver) findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
     return;
   }
   const quote = createIdentifierQuoter('postgresql');
   const table = `${quote(schema)}.${quote(generateTestObjectName())}`;
-  // RESET would go back to the group where the role's statements have it act as that.
+  // RESET ROLE would return to the group, if the creation statements made that the user's default role.
   await session.query('SET ROLE NONE');
   try {
     await session.query(`CREATE TABLE ${table} ()`);
   } catch (error) {
     if (!isQuorateError(error, 'database-denied')) throw error;
     findings.push(
-      okFinding(
-        'revocation',
-        'the test user cannot create tables that it would own, so no table can block its revocation',
-      ),
+      okFinding('revocation', 'the test user cannot own tables, so table ownership cannot block its revocation'),
     );
     return;
   }
@@ -209,12 +215,13 @@ export async function checkRevocationOfTableOwner(
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
-    // The failed revocation may have ended the session, not the login: it is undone as a whole.
+    // A failed revocation is rolled back as a whole, so the user can still log in, although its session may be
+    // terminated.
     await drop(credential, 'as itself').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
     return;
   }
   findings.push(okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
-  // Whoever it was handed over to, another credential of the role has a part in.
+  // Another credential of the role is a member of the table's new owner, so it can drop the table.
   const another = await issueDatabaseCredential(request.caller, request.mount, request.role, {
     signal: request.signal,
   });

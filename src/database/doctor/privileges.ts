@@ -5,27 +5,28 @@ import { errorFinding, type Finding, okFinding, warningFinding } from '../../cor
 import { CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import type { DatabaseSetupRole } from '../setup/schema.ts';
 
-/** What a role is for, in the words of the setup's templates: it says what it must be able to do, and what it must not. */
+/** A setup file's role template, which defines the privileges that a role must and must not have. */
 export type DatabaseRoleTemplateName = DatabaseSetupRole['template'];
 
-/** What a credential turned out to be able to do. Tables as `schema.table`. */
+/** The probed privileges of a credential. Tables are named `schema.table`. */
 export interface SqlPrivileges {
   readonly reads: readonly string[];
   readonly writes: readonly string[];
-  /** Where it can make tables: schemas (PostgreSQL), databases (MySQL). */
+  /** The schemas (PostgreSQL) or databases (MySQL) in which the user can create tables. */
   readonly makes: readonly string[];
   readonly drops: boolean;
-  /** What no job's credential should have: superuser, ... */
+  /** Administrative privileges that no job should have, such as SUPERUSER. */
   readonly powers: readonly string[];
 }
 
-/** So many tables and schemas are tried. */
+/** The maximum number of tables, and of schemas, to probe. */
 const MAX_PROBED_OBJECTS = 25;
 const SYSTEM = "('pg_catalog', 'information_schema', 'mysql', 'performance_schema', 'sys')";
 
 /**
- * Tries it all with the credential's own session. Nothing is changed: reading and writing are explained, which checks the
- * rights and runs nothing; tables are made in a transaction that is rolled back, or under names that are there already.
+ * Probes a credential's privileges in its session, without changing anything. Reads and writes use EXPLAIN, which
+ * checks privileges but runs nothing. Tables are created in a transaction that is rolled back, or under names that
+ * already exist.
  */
 export async function probeSqlPrivileges(session: DatabaseSession, engine: DatabaseEngine): Promise<SqlPrivileges> {
   const tables = await session.query(
@@ -60,7 +61,10 @@ export async function probeSqlPrivileges(session: DatabaseSession, engine: Datab
 
 export const generateTestObjectName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
 
-/** Whether the user can run it; what the database refuses for another reason (it is read-only, say) cannot be done either. */
+/**
+ * Runs a statement and reports whether it succeeded. Returns false also if it fails for a reason other than privileges,
+ * such as a read-only database.
+ */
 export async function canExecuteSql(session: DatabaseSession, sql: string): Promise<boolean> {
   try {
     await session.query(sql);
@@ -108,7 +112,7 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
     rolbypassrls: 'BYPASSRLS',
     files: "access to the database server's files or programs",
   };
-  // A superuser is taken for a member of every role.
+  // pg_has_role reports a superuser as a member of every role.
   const supers = own?.['rolsuper'] !== true && Array.isArray(own?.['supers']) ? own['supers'].map(String) : [];
   const powers = [
     ...Object.entries(words).flatMap(([key, word]) => (own?.[key] === true ? [word] : [])),
@@ -119,7 +123,10 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
   return { makes, drops: makes.length > 0, powers };
 }
 
-/** DDL cannot be rolled back: what is there already is made again, and what is not there is dropped. */
+/**
+ * Probes DDL privileges. MySQL cannot roll back DDL, so this creates tables that already exist and drops tables that do
+ * not.
+ */
 async function probeMysqlDdl(
   session: DatabaseSession,
   tables: readonly (readonly [string, string])[],
@@ -134,13 +141,13 @@ async function probeMysqlDdl(
     if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${at}.${quote(generateTestObjectName())}`)) drops = true;
   }
   if (tables.length === 0) {
-    // Nothing is there to try it with: what the database says of the rights has to do.
+    // There is no table to probe with, so rely on the privileges that the database reports.
     const rights = await session.query(
       `SELECT table_schema AS s, privilege_type AS held FROM information_schema.schema_privileges
        WHERE privilege_type IN ('CREATE', 'DROP') AND grantee = ${CURRENT_GRANTEE_SQL}`,
     );
     for (const row of rights) {
-      // As a GRANT has it, where these two alone stand for any characters.
+      // Unescape the name. As in a GRANT, only _ and % are wildcards.
       if (row['held'] === 'CREATE') makes.add(String(row['s']).replaceAll(/\\([_%])/g, '$1'));
       else drops = true;
     }
@@ -167,7 +174,7 @@ const FIX_WRITE = "Revoke the write privileges from the role's group, or from PU
 const FIX_MAKE =
   'Revoke CREATE from the role. Before PostgreSQL 15, all users have it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
 
-/** What the role should and should not be able to do, against what it can. */
+/** Compares a role's probed privileges with those expected of it. */
 export function evaluateSqlPrivileges(
   rights: SqlPrivileges,
   expectation: DatabaseRoleTemplateName | undefined,
@@ -177,7 +184,7 @@ export function evaluateSqlPrivileges(
   const findings: Finding[] = powers.map((power) =>
     errorFinding(
       'power',
-      `the role has ${power}, which no job needs`,
+      `the role has ${power}, which an application should not have`,
       "Remove the privilege from the role's group or its creation statements.",
     ),
   );
@@ -205,7 +212,9 @@ export function evaluateSqlPrivileges(
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {
     const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${list(makes)}`;
-    findings.push(errorFinding('ddl', `the role is not a migration role, but ${where}`, FIX_MAKE));
+    findings.push(
+      errorFinding('ddl', `the role ${where}, which only a role with the migration template should do`, FIX_MAKE),
+    );
   }
   if (expectation === 'migration' && makes.length === 0) {
     findings.push(
@@ -216,12 +225,12 @@ export function evaluateSqlPrivileges(
 }
 
 export const reportPrivilegesAsExpected = (expectation: DatabaseRoleTemplateName, can: string): Finding =>
-  okFinding('rights', `as expected of a ${expectation} role: it ${can}`);
+  okFinding('rights', `the privileges match the ${expectation} template: the role ${can}`);
 
 export const reportExpectedPrivilegesMissing = (can: string): Finding =>
   warningFinding(
     'rights',
-    `the role ${can}; its expected privileges were not specified`,
+    `no expected privileges were specified to compare with; the role ${can}`,
     'Specify the expected privileges with --setup FILE or --expect.',
   );
 

@@ -8,17 +8,18 @@ import {
   reportExpectedPrivilegesMissing,
 } from './privileges.ts';
 
-/** What a credential of Redis or Valkey turned out to be able to do. */
+/** The probed privileges of a Redis or Valkey credential. */
 interface RedisPrivileges {
   readonly reads: boolean;
   readonly writes: boolean;
-  /** What no job's credential should have. */
+  /** Administrative privileges that no job should have. */
   readonly powers: readonly string[];
 }
 
 /**
- * Tries it with the credential's own session, and changes nothing: no key has the name that is read and deleted, and a
- * database that is swapped with itself stays as it is. That stands for all that empties or replaces databases.
+ * Probes a credential's privileges in its session, without changing anything: the key that is read and conditionally
+ * set does not exist, and swapping a database with itself has no effect. SWAPDB represents all commands that empty or
+ * replace databases.
  */
 async function probeRedisPrivileges(session: DatabaseSession): Promise<RedisPrivileges> {
   const key = `quorate-doctor-${randomBytes(6).toString('hex')}`;
@@ -39,8 +40,8 @@ async function probeRedisPrivileges(session: DatabaseSession): Promise<RedisPriv
 }
 
 /**
- * Whether the user may run a command at all. Whether it may have the key is looked at after that, in words that tell
- * (Redis 7.0, Valkey 9.1).
+ * Reports whether the user may run a command on any key. Key permissions are checked afterwards, with a different error
+ * text (Redis 7.0, Valkey 9.1).
  */
 async function mayRun(session: DatabaseSession, command: string, values: readonly string[]): Promise<boolean> {
   try {
@@ -53,7 +54,7 @@ async function mayRun(session: DatabaseSession, command: string, values: readonl
   }
 }
 
-/** What the role should and should not be able to do, against what it can. */
+/** Compares a role's probed privileges with those expected of it. */
 export async function checkRedisPrivileges(
   session: DatabaseSession,
   expectation: DatabaseRoleTemplateName | undefined,
@@ -62,7 +63,7 @@ export async function checkRedisPrivileges(
   const findings: Finding[] = powers.map((power) =>
     errorFinding(
       'power',
-      `the role has access to ${power}, which no job needs`,
+      `the role has access to ${power}, which an application should not have`,
       `${FIX} append -@admin and -@dangerous.`,
     ),
   );
@@ -81,8 +82,9 @@ export async function checkRedisPrivileges(
 const FIX = 'Check the ACL rules in the creation statement:';
 
 /**
- * The plugins' own names, in capitals: V, the login, the role, 20 letters and digits, and the time (OpenBao 2.7.2, Vault
- * 1.14.0). Only the roles tell one connection from another.
+ * Returns the pattern of the plugins' upper-case user names: V, the token's display name, the role, 20 random
+ * characters and a timestamp (OpenBao 2.7.2, Vault 1.14.0). Only the role distinguishes one connection's users from
+ * another's.
  */
 export function buildRedisUsernamePattern(roles: readonly string[]): { readonly regexp: RegExp } | undefined {
   if (roles.length === 0 || roles.some((role) => !/^[\w.-]+$/.test(role))) return undefined;
@@ -90,7 +92,10 @@ export function buildRedisUsernamePattern(roles: readonly string[]): { readonly 
   return { regexp: new RegExp(`^V_.*_(?:${names})_[A-Z0-9]{20}_(?<time>[0-9]{9,11})$`) };
 }
 
-/** @throws QuorateError `database-denied` when the session may not see them. */
+/**
+ * Lists the ACL users.
+ * @throws QuorateError `database-denied` if the session may not list them.
+ */
 export async function listRedisUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [users] = await session.query('ACL LIST');
   const [clients] = await session.query('CLIENT LIST');
@@ -102,7 +107,7 @@ export async function listRedisUsers(session: DatabaseSession): Promise<readonly
   });
 }
 
-/** Nobody owns anything here. */
+/** Deletes an ACL user. Redis users own no objects. */
 export async function dropRedisUser(session: DatabaseSession, name: string): Promise<'dropped'> {
   await session.query('ACL DELUSER', [name]);
   return 'dropped';

@@ -16,13 +16,13 @@ import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
 
-/** A role as the server has it, as far as a look at it goes. Times in seconds; 0 stands for the mount's own. */
+/** A role's TTLs on the server, in seconds. 0 means the mount's default. */
 export interface RoleTtls {
   readonly defaultTtl: number;
   readonly maxTtl: number;
 }
 
-/** Whether a job of `jobLength` seconds and the role's times fit each other. */
+/** Checks that the role's TTLs suit a job of `jobLength` seconds. */
 export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: number | undefined): readonly Finding[] {
   const shown = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
   if (defaultTtl === 0 || maxTtl === 0) {
@@ -59,11 +59,11 @@ export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: numbe
   return findings.length === 0 ? [okFinding('ttl', `${shown}: suitable for a job of ${job}`)] : findings;
 }
 
-/** About so many leases a second does a server revoke (measured with PostgreSQL on two cores, OpenBao 2.7.2). */
+/** The approximate rate at which a server revokes leases (measured with PostgreSQL on two cores, OpenBao 2.7.2). */
 const REVOKED_PER_SECOND = 9;
 const EXPIRY_WINDOW_SECONDS = 60;
 
-/** Leases of the mount that the server does not get revoked, or will not in time. */
+/** Reports overdue revocations on the mount, and bursts of expiries that the server cannot revoke in time. */
 export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): readonly Finding[] {
   const findings: Finding[] = [];
   const stuck = leases.filter((one) => one.stuck);
@@ -103,17 +103,17 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
   return findings;
 }
 
-/** A login by which jobs get credentials of a role. */
+/** The lifetime of a token with which jobs request a role's credentials. */
 export interface TokenLifetime {
-  /** As the setup names it; undefined for the one that this command has. */
+  /** The auth role's name in the setup file, or undefined for this command's own token. */
   readonly name: string | undefined;
-  /** Seconds that it can live at most, as far as was asked; Infinity where nothing ends it. */
+  /** The maximum lifetime in seconds, as far as it was tested. Infinity if the token never expires. */
   readonly seconds: number;
 }
 
 /**
- * How long the caller's own login lives, of `wanted` seconds. One that can be renewed is, for that long, as `db exec`
- * does: only the server knows its maximum. Undefined where it may not ask.
+ * Measures how much of `wanted` seconds the caller's token can last. A renewable token is renewed for that long, as in
+ * `db exec`, because only the server knows its maximum TTL. Returns undefined if the lookup is denied.
  */
 export async function measureOwnTokenLifetime(
   caller: VaultSession,
@@ -135,13 +135,16 @@ export async function measureOwnTokenLifetime(
   }
 }
 
-/** A credential ends with the login that asked for it, whatever times its role has. */
+/**
+ * Checks that the tokens last long enough. A credential is revoked when its token expires, regardless of the role's
+ * TTLs.
+ */
 export function checkTokenLifetimes(
   logins: readonly (TokenLifetime | undefined)[],
   { defaultTtl }: RoleTtls,
   jobLength: number | undefined,
 ): readonly Finding[] {
-  // This command's own may be one of those that the setup has.
+  // This command's token may come from one of the setup file's auth roles. Do not report it twice.
   const named = logins.filter((one) => one?.name !== undefined);
   const isNamed = ({ seconds }: TokenLifetime): boolean =>
     named.some((one) => one !== undefined && Math.abs(one.seconds - seconds) <= TTL_TOLERANCE_SECONDS);
@@ -178,5 +181,5 @@ export function checkTokenLifetimes(
     : [okFinding('login-ttl', 'no Vault token expires before the database credentials issued to it')];
 }
 
-/** The server counts in whole seconds, and some have passed since the login. */
+/** The server counts in whole seconds, and a few have passed since the login. */
 const TTL_TOLERANCE_SECONDS = 3;

@@ -1,6 +1,6 @@
 import type { DatabaseConnector } from './driver-interface.ts';
 
-/** Loads the driver that a target needs when it is first opened. */
+/** A connector that loads each database's driver on first use. */
 export const databaseConnector: DatabaseConnector = {
   open: async (target, user, password, options) => {
     if (target.engine === 'postgresql') {

@@ -1,10 +1,9 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 
-/** MariaDB speaks MySQL's protocol, Valkey that of Redis. */
+/** The supported database protocols. `mysql` includes MariaDB, and `redis` includes Valkey. */
 export type DatabaseEngine = 'postgresql' | 'mysql' | 'redis' | 'mongodb';
 
-/** Where each listens unless it is told otherwise. */
 export const DEFAULT_DATABASE_PORTS: Readonly<Record<DatabaseEngine, number>> = {
   postgresql: 5432,
   mysql: 3306,
@@ -13,39 +12,39 @@ export const DEFAULT_DATABASE_PORTS: Readonly<Record<DatabaseEngine, number>> = 
 };
 
 /**
- * How a connection is protected, in PostgreSQL's words: `prefer` falls back to plain, `require` encrypts and checks
- * nothing, `verify-ca` checks the authority, `verify-full` also the name.
+ * A TLS mode, with PostgreSQL's names: `prefer` falls back to plaintext, `require` encrypts without verification,
+ * `verify-ca` verifies the CA, and `verify-full` also verifies the host name.
  */
 export type DatabaseTlsMode = 'disable' | 'prefer' | 'require' | 'verify-ca' | 'verify-full';
 
-/** Where a database is; nothing secret. */
+/** A database's address and TLS settings. It contains no secrets. */
 export interface DatabaseAddress {
   readonly engine: DatabaseEngine;
   /**
-   * A name or an address; for PostgreSQL also the absolute path of a socket's folder, for MySQL of the socket. As libpq has
-   * it, PostgreSQL's may be several, parted by commas, which quorate itself does not log in to.
+   * A host name or IP address, or an absolute path: the socket's folder for PostgreSQL, the socket for MySQL. As in
+   * libpq, PostgreSQL may have several comma-separated hosts, but then quorate itself does not log in.
    */
   readonly host: string;
   readonly port: number;
-  /** Of several hosts, where they differ. */
+  /** The port of each host, if they differ. */
   readonly ports?: readonly number[];
-  /** Which of them a program wants, in libpq's words (`target_session_attrs`). */
+  /** libpq's `target_session_attrs`, which selects among several hosts. */
   readonly sessions?: string;
-  /** For Redis a number, or nothing. */
+  /** The database name. For Redis, a number or empty. */
   readonly database: string;
   readonly tls: DatabaseTlsMode;
   /**
-   * PEM file on this machine with the authorities that `verify-ca` and `verify-full` go by, for quorate and for programs;
-   * without one each driver's own.
+   * The local PEM file with the CAs for `verify-ca` and `verify-full`, used by quorate and by programs. If absent, each
+   * driver uses its default CAs.
    */
   readonly caFile?: string;
-  /** The same as text, for quorate's own logins. */
+  /** The CA certificates as PEM text, for quorate's own connections. */
   readonly authority?: string;
-  /** Files in PEM that quorate shows the database; programs find them by themselves. */
+  /** The PEM files of the client certificate that quorate presents. Programs locate these files themselves. */
   readonly clientCertificate?: { readonly certificate: string; readonly key: string };
-  /** For MongoDB the database in which its users are. Default `admin`. */
+  /** MongoDB's authentication database. Default `admin`. */
   readonly userDatabase?: string;
-  /** For MongoDB, whose drivers then look for the primary of this replica set by themselves. */
+  /** MongoDB's replica set name, with which drivers discover the primary. */
   readonly replicaSet?: string;
 }
 
@@ -53,21 +52,23 @@ export type DatabaseRow = Readonly<Record<string, unknown>>;
 
 export interface DatabaseSession {
   /**
-   * One statement; values stand for `$1` (PostgreSQL) or `?` (MySQL). To Redis it is a command, whose words are parted by
-   * blanks; values are further words, and the one row has the answer as `reply`. To MongoDB it is a command as JSON; the
-   * value is the database that it is for, by default `admin`, and the one row is the answer.
-   * @throws QuorateError `database-denied` (the user may not do that), `database-failed`, `database-unreachable` (the
-   *   connection broke), `database-timeout` (it did not end in time). After the last two it is not known whether it took
-   *   effect.
+   * Runs one statement.
+   * - SQL: `values` replace `$1` (PostgreSQL) or `?` (MySQL).
+   * - Redis: `sql` is a space-separated command, `values` are further arguments, and the single row has the field
+   * `reply`.
+   * - MongoDB: `sql` is a JSON command, the value is its database (default `admin`), and the single row is the
+   * response.
+   * @throws QuorateError `database-denied` (insufficient privileges), `database-failed`, `database-unreachable` (the
+   * connection was lost), `database-timeout`. After the last two, it is unknown whether the statement took effect.
    */
   query(sql: string, values?: readonly unknown[]): Promise<readonly DatabaseRow[]>;
   close(): Promise<void>;
 }
 
 export interface DatabaseTimeouts {
-  /** Milliseconds until the login is given up. Default 10 s. */
+  /** The login timeout in milliseconds. Default 10 s. */
   readonly timeout?: number;
-  /** Milliseconds until a statement is given up, which may wait for somebody's lock. Default 30 s. */
+  /** The timeout in milliseconds for a statement, which may be waiting for a lock. Default 30 s. */
   readonly statementTimeout?: number;
 }
 
@@ -79,24 +80,32 @@ export const withDefaultTimeouts = ({
   statementTimeout,
 });
 
-/** The database itself ends a statement that takes too long; only after this one is no longer waited for that. */
+/**
+ * Returns the client's timeout. It exceeds the statement timeout, so that the database cancels a slow statement first.
+ */
 export const getClientTimeoutMs = (statementTimeout: number): number => 1.2 * statementTimeout;
 
-/** Logging in to databases, for proofs: that a credential works, or works no more. */
+/** Logs in to databases, to verify that a credential works or no longer works. */
 export interface DatabaseConnector {
   /**
-   * @throws QuorateError `database-denied` (the database refused the login itself), `database-unreachable` (no answer,
-   *   TLS failed, or it is starting up), `database-failed` (the login was fine, this database is not there for it).
+   * Opens a session.
+   * @throws QuorateError `database-denied` (the login was rejected), `database-unreachable` (no response, a TLS
+   * failure, or the database is starting), `database-failed` (the login succeeded, but the named database is not
+   * available to the user).
    */
   open(target: DatabaseAddress, user: string, password: Secret, options?: DatabaseTimeouts): Promise<DatabaseSession>;
   /**
-   * Whether the authorities in the target's file vouch for the database, found out without a login; undefined where that
-   * cannot be told. @throws QuorateError `file-missing`, `file-invalid`.
+   * Reports, without logging in, whether the target's CA file verifies the database's certificate. Returns undefined if
+   * that cannot be determined.
+   * @throws QuorateError `file-missing`, `file-invalid`.
    */
   isTrusted(target: DatabaseAddress): Promise<boolean | undefined>;
 }
 
-/** The errors of a driver. They have codes only: the database's own text may quote a statement, and that may hold data. */
+/**
+ * Creates a driver's errors. They include only error codes, because the database's message may quote a statement that
+ * contains data.
+ */
 export class DatabaseErrorFactory {
   readonly #at: string;
   readonly #in: string;
@@ -140,7 +149,7 @@ export class DatabaseErrorFactory {
 export const CONNECTION_LIMIT_HINT =
   'The database has reached its connection limit. Wait for connections to close, or raise the limit.';
 
-/** Makes an identifier of any name, as the database writes it. */
+/** Returns a function that quotes an identifier for the database type. */
 export const createIdentifierQuoter =
   (engine: DatabaseEngine) =>
   (name: string): string =>

@@ -14,11 +14,11 @@ import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 /** https://github.com/mongodb/mongo/blob/master/src/mongo/base/error_codes.yml */
 const AUTHENTICATION_FAILED = 18;
 const UNAUTHORIZED = 13;
-/** Shutting down, stepping down, no primary at the moment. */
+/** Error codes for a shutdown, a step-down, or a temporarily missing primary. */
 const UNAVAILABLE_CODES: ReadonlySet<unknown> = new Set([91, 189, 11600, 11602, 13436]);
 const NOT_PRIMARY = 10107;
 
-/** Throws as `Databases.open` says. */
+/** Opens a MongoDB session. Throws as `DatabaseConnector.open`. */
 export async function openMongodb(
   target: DatabaseAddress,
   user: string,
@@ -34,7 +34,7 @@ export async function openMongodb(
     authSource: userDatabase,
     ...(replicaSet === undefined ? { directConnection: true } : { replicaSet }),
     ...(tls === undefined ? { tls: false } : { ...accepted(tls), tls: true }),
-    // One session, which is the credential's own.
+    // A single connection, so that the credential has one session.
     maxPoolSize: 1,
     connectTimeoutMS: timeout,
     socketTimeoutMS: statementTimeout,
@@ -42,7 +42,7 @@ export async function openMongodb(
     retryReads: false,
     retryWrites: false,
   });
-  // Without a listener for that, what breaks while nobody waits would end the process.
+  // Without a listener, an error on an idle connection would crash the process.
   client.on('error', () => undefined);
   try {
     await client.connect();
@@ -57,7 +57,7 @@ export async function openMongodb(
         return [await client.db(String(database)).command(what)];
       } catch (error) {
         if (error instanceof MongoNetworkTimeoutError) {
-          // What answers too late is nobody's. It would say goodbye, and wait for an answer to that.
+          // Discard the connection and its late response. Do not await `close`, which would also wait for the server.
           client.close().catch(() => undefined);
           throw errors.late(statementTimeout);
         }
@@ -73,7 +73,9 @@ export async function openMongodb(
 
 type Tls = NonNullable<Awaited<ReturnType<typeof buildDatabaseTlsOptions>>>;
 
-/** The driver refuses options of Node's that it does not know. TLS 1.2 is the least that Node takes by itself. */
+/**
+ * Selects the TLS options that the driver accepts: it rejects unknown ones. Node's default minimum is already TLS 1.2.
+ */
 function accepted({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoClientOptions {
   return {
     ...(ca === undefined ? {} : { ca: String(ca) }),
@@ -84,7 +86,7 @@ function accepted({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoCl
 const codeOf = (error: unknown): number | string | undefined =>
   error instanceof MongoServerError ? error.code : undefined;
 
-/** The driver wraps what the system says, sometimes twice. */
+/** Returns the innermost cause. The driver wraps system errors, sometimes twice. */
 function rootCause(error: unknown): unknown {
   const { cause } = (error ?? {}) as { readonly cause?: unknown };
   return cause instanceof Error ? rootCause(cause) : error;

@@ -14,21 +14,21 @@ import {
 } from './driver-interface.ts';
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
-/** Access denied by password, by plugin (MySQL, MariaDB), by a locked account (MySQL, MariaDB), by an expired password. */
+/** Error codes of a rejected login: wrong password, auth plugin, locked account (MySQL, MariaDB), expired password. */
 const DENIED: ReadonlySet<number> = new Set([1045, 1698, 3118, 4151, 1820, 1862]);
-/** Of a statement: on a database, a table, a column, a routine, or for want of a global privilege. */
+/** Error codes for a missing privilege on a database, table, column or routine, or a missing global privilege. */
 const NOT_ALLOWED: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, 1370]);
 /** Lock wait timeout; max_statement_time exceeded (MariaDB). */
 const TIMEOUT_CODES: ReadonlySet<number> = new Set([1205, 1969]);
 /** Too many connections; shutting down. */
 const UNAVAILABLE_CODES: ReadonlySet<number> = new Set([1040, 1053, 1203]);
 
-/** Of the server, or of one account. */
+/** Error codes for the connection limit of the server or of one account. */
 const CONNECTION_LIMIT_CODES: ReadonlySet<number> = new Set([1040, 1203]);
-/** By an option, a transaction, or as a replica. */
+/** Error codes for read-only mode: by a server option, in a read-only transaction, or on a replica. */
 const READ_ONLY: ReadonlySet<number> = new Set([1290, 1792, 1836]);
 
-/** Throws as `Databases.open` says. */
+/** Opens a MariaDB or MySQL session. Throws as `DatabaseConnector.open`. */
 export async function openMysql(
   target: DatabaseAddress,
   user: string,
@@ -47,7 +47,7 @@ export async function openMysql(
       ...(ssl === undefined ? {} : { ssl: sslOptions(ssl, target) }),
       ...(target.tls === 'verify-full' && isIP(target.host) !== 0 ? { stream: () => namedSocket(target) } : {}),
       connectTimeout: timeout,
-      // Its parsers are otherwise made by `new Function`.
+      // Otherwise the driver generates its parsers with `new Function`.
       disableEval: true,
       supportBigNumbers: true,
     });
@@ -70,15 +70,16 @@ function sslOptions(
   return {
     minVersion: 'TLSv1.2',
     rejectUnauthorized: rejectUnauthorized ?? true,
-    // Without this the driver checks no name.
+    // Without this, the driver does not verify the host name.
     verifyIdentity: tls === 'verify-full',
     ...(typeof ca === 'string' ? { ca } : {}),
   };
 }
 
 /**
- * The driver tells TLS no address, only names, and Node then takes the certificate for `localhost`'s (observed on mysql2
- * 3.24.6: a certificate for localhost passed for any address). Node's TLS does look at the socket's own `_host`.
+ * Connects a socket with `_host` set, which Node's TLS uses to verify the certificate. The driver passes only host
+ * names to TLS, not IP addresses, and Node then verifies against `localhost` (observed on mysql2 3.24.6: a certificate
+ * for localhost passed for any address).
  */
 function namedSocket({ host, port }: DatabaseAddress): Socket {
   return Object.assign(connectSocket(port, host).setNoDelay(true), { _host: host });
@@ -97,7 +98,7 @@ function session(connection: mysql.Connection, errors: DatabaseErrorFactory, lim
         return Array.isArray(rows) ? (rows as unknown as readonly DatabaseRow[]) : [];
       } catch (error) {
         const { errno, code } = error as { readonly errno?: unknown; readonly code?: unknown };
-        // What answers too late is nobody's.
+        // Discard the connection, so that a late response is never read.
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') connection.destroy();
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || TIMEOUT_CODES.has(Number(errno))) throw errors.late(limit);
         if (NOT_ALLOWED.has(Number(errno))) throw errors.notAllowed();
@@ -111,8 +112,9 @@ function session(connection: mysql.Connection, errors: DatabaseErrorFactory, lim
 }
 
 /**
- * What a session has to be for statements and values to mean what they say: the driver escapes values with backslashes,
- * which is wrong under NO_BACKSLASH_ESCAPES. And how long one may take: of MySQL the wait for locks, of MariaDB all.
+ * Returns the statement that configures a session. It clears sql_mode, because the driver escapes values with
+ * backslashes, which is wrong under NO_BACKSLASH_ESCAPES. It also limits lock waits and, in MariaDB, the whole
+ * statement's duration.
  */
 function settings(limit: number): string {
   const seconds = limit / 1000;
@@ -121,7 +123,7 @@ function settings(limit: number): string {
 
 function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
   const { errno, code, sqlState } = error as { errno?: unknown; code?: unknown; sqlState?: unknown };
-  // Faults of the system have an `errno` too, but no SQLSTATE.
+  // System errors also have an `errno`, but no SQLSTATE.
   if (typeof errno !== 'number' || typeof sqlState !== 'string' || UNAVAILABLE_CODES.has(errno)) {
     return errors.unreachable(
       code,

@@ -16,20 +16,27 @@ import { isHostnameMismatchError, isUntrustedCaError, connectionFailureHint, bui
 
 /** https://www.postgresql.org/docs/current/errcodes-appendix.html: class 28 is "invalid authorization". */
 const DENIED = /^28/;
-/** Shutting down, crashed, or starting up; too many connections; all that a pooler says when it has no connection. */
+/**
+ * SQLSTATEs for a shutdown, crash or startup, too many connections, and any pooler error about a missing connection.
+ */
 const UNAVAILABLE_STATES = /^(?:57P0[123]|53300|08...)$/;
 const TOO_MANY_CONNECTIONS = '53300';
 const READ_ONLY = '25006';
-/** PgBouncer has the same code for a refused login (observed on 1.18). */
+/**
+ * PgBouncer's messages for a rejected login, which has the same SQLSTATE as its connection errors (observed on 1.18).
+ */
 const POOLER_DENIES = /^(?:no such user|(?:SASL|password) authentication failed)/;
 /** query_canceled: by statement_timeout, or by an administrator. */
 const CANCELLED = '57014';
-/** insufficient_privilege, of a statement. */
+/** insufficient_privilege, for a statement. */
 const NOT_ALLOWED = '42501';
-/** Any SQLSTATE: the server answered. */
+/** Matches any SQLSTATE, which shows that the server responded. */
 const SQLSTATE = /^[0-9A-Z]{5}$/;
 
-/** Throws as `Databases.open` says. The driver reads PG* variables only for what is not given: all is given here. */
+/**
+ * Opens a PostgreSQL session. Throws as `DatabaseConnector.open`. The driver reads PG* variables only for missing
+ * settings, and all are set here.
+ */
 export async function openPostgresql(
   target: DatabaseAddress,
   user: string,
@@ -50,7 +57,7 @@ export async function openPostgresql(
       query_timeout: getClientTimeoutMs(statementTimeout),
       application_name: 'quorate',
     });
-    // A connection that breaks while nobody waits for it is noticed at the next query.
+    // An error on an idle connection is detected at the next query.
     client.on('error', () => undefined);
     try {
       await client.connect();
@@ -76,14 +83,14 @@ function session(client: pg.Client, target: DatabaseAddress, limit: number): Dat
   return {
     async query(sql, values = []) {
       try {
-        // Not at the login, of which poolers refuse parameters that they do not know.
+        // Not set at login, because poolers reject unknown startup parameters.
         if (!limited) await client.query(`SET statement_timeout = ${limit}`);
         limited = true;
         const { rows } = await client.query<DatabaseRow>(sql, [...values]);
         return rows;
       } catch (error) {
         if (isLate(error)) {
-          // What answers too late is nobody's.
+          // Discard the connection, so that a late response is never read.
           client.connection.stream.destroy();
           throw errorsOf(target).late(limit);
         }
@@ -99,7 +106,7 @@ function session(client: pg.Client, target: DatabaseAddress, limit: number): Dat
   };
 }
 
-/** The driver's own, without a code. */
+/** Reports whether the error is the driver's own query timeout, which has no code. */
 function isLate(error: unknown): boolean {
   return error instanceof Error && error.message === 'Query read timeout';
 }
@@ -123,7 +130,7 @@ function translateError(error: unknown, target: DatabaseAddress): QuorateError {
     );
   }
   if (!DENIED.test(code) && !isPoolers) return errors.failed(code, code === READ_ONLY);
-  // The login itself was not checked. The server may use another language; then the general hint has to do.
+  // The credential itself was not checked. If the server's messages are in another language, the general hint applies.
   if (error instanceof Error && error.message.includes('valid client certificate')) {
     const { host, port } = target;
     return new QuorateError('database-unreachable', `PostgreSQL at ${host}:${port} requires a client certificate`, {
@@ -139,7 +146,7 @@ function translateError(error: unknown, target: DatabaseAddress): QuorateError {
 }
 
 const HANDSHAKE_TIMEOUT_MS = 5_000;
-/** The driver's own, of which its types tell less. */
+/** The driver's connection, with members that its type declarations omit. */
 type Wire = pg.Connection & {
   connect(port: number, host: string): void;
   requestSsl(): void;
@@ -147,9 +154,9 @@ type Wire = pg.Connection & {
 };
 
 /**
- * Whether the authorities of a target vouch for its database, by a TLS handshake without a login. Undefined where that
- * cannot be told: no answer, no TLS; and for MySQL, which shuts out a machine that hangs up too often
- * (`max_connect_errors`).
+ * Reports whether the target's CAs verify the database's certificate, using a TLS handshake without a login. Returns
+ * undefined if there is no response or no TLS. Other databases are not probed: MySQL blocks a host that disconnects too
+ * often (`max_connect_errors`).
  */
 export async function isPostgresqlCertificateTrusted(target: DatabaseAddress): Promise<boolean | undefined> {
   if (target.engine !== 'postgresql') return undefined;

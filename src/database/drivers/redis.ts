@@ -12,14 +12,14 @@ import {
 } from './driver-interface.ts';
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
-/** Wrong name or password, or the user was switched off; a protected server that nobody may log in to from afar. */
+/** Error codes for a wrong name or password, a disabled user, or a remote login to a server in protected mode. */
 const DENIED: ReadonlySet<string> = new Set(['WRONGPASS', 'NOAUTH', 'DENIED']);
-/** Reading its data in; a replica without its master. */
+/** Error codes of a server that is temporarily unavailable: loading its data, or a replica without its master. */
 const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['LOADING', 'MASTERDOWN', 'TRYAGAIN']);
 
 /**
- * Throws as `Databases.open` says. A statement of the session is a command, whose words are parted by blanks, with the
- * values as further words; the one row that comes back has the reply as `reply`.
+ * Opens a Redis or Valkey session. Throws as `DatabaseConnector.open`. A query is a space-separated command, with the
+ * values as further arguments. It returns one row with the field `reply`.
  */
 export async function openRedis(
   target: DatabaseAddress,
@@ -36,7 +36,7 @@ export async function openRedis(
     password: password.exposeText(),
     socket: {
       connectTimeout: timeout,
-      // What breaks is for the caller to know.
+      // Report a lost connection to the caller instead of reconnecting.
       reconnectStrategy: false,
       ...buildSocketOptions(target, tls),
     },
@@ -45,7 +45,7 @@ export async function openRedis(
     maintNotifications: 'disabled',
     commandOptions: { timeout: statementTimeout, rejectInFlight: true },
   });
-  // A connection that breaks while nobody waits for it is noticed at the next command.
+  // An error on an idle connection is detected at the next command.
   client.on('error', () => undefined);
   try {
     await client.connect();
@@ -60,12 +60,12 @@ export async function openRedis(
         return [{ reply }] satisfies readonly DatabaseRow[];
       } catch (error) {
         if (error instanceof TimeoutReadError) {
-          // What answers too late is nobody's.
+          // Discard the connection, so that a late response is never read.
           client.destroy();
           throw errors.late(statementTimeout);
         }
         if (isNotAllowed(error)) {
-          // Whoever may not even ask this has a session that is open.
+          // A denied PING still shows that the session is open.
           if (command === 'PING') return [];
           throw errors.notAllowed();
         }
@@ -81,7 +81,10 @@ export async function openRedis(
 
 type Tls = Awaited<ReturnType<typeof buildDatabaseTlsOptions>>;
 
-/** Node checks the name of a certificate against `servername`, or against an address where that is the host. */
+/**
+ * Builds the socket options. Node verifies a certificate against `servername`, or against the host if that is an IP
+ * address.
+ */
 function buildSocketOptions(
   { host, port }: DatabaseAddress,
   tls: Tls,
@@ -90,12 +93,12 @@ function buildSocketOptions(
   return { ...tls, tls: true, host, port, ...(isIP(host) === 0 ? { servername: host } : {}) };
 }
 
-/** The first word of an error, which is its kind; undefined where the database did not say anything. */
+/** Returns the error code, which is the first word of an error reply, or undefined if the database did not reply. */
 function codeOf(error: unknown): string | undefined {
   return error instanceof ErrorReply ? /^[A-Z]+/.exec(error.message)?.[0] : undefined;
 }
 
-/** A command that the user may not run; not one that it may run on other keys. */
+/** Reports whether the user may not run the command at all, as opposed to not on these keys. */
 function isNotAllowed(error: unknown): boolean {
   return codeOf(error) === 'NOPERM' && /\bto run\b/.test((error as Error).message);
 }

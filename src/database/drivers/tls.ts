@@ -5,8 +5,9 @@ import { readSecretFile } from '../../core/files/files.ts';
 import type { DatabaseAddress } from './driver-interface.ts';
 
 /**
- * Node's TLS options for a target; undefined where it wants none. `prefer` is the caller's to fall back from.
- * @throws QuorateError `file-missing`, `file-invalid` for the authority's file.
+ * Returns Node's TLS options for a target, or undefined if it uses no TLS. For `prefer`, the caller implements the
+ * fallback to plaintext.
+ * @throws QuorateError `file-missing`, `file-invalid` for the CA file.
  */
 export async function buildDatabaseTlsOptions(target: DatabaseAddress): Promise<ConnectionOptions | undefined> {
   const { tls, caFile, authority, host, clientCertificate: own } = target;
@@ -35,11 +36,11 @@ async function clientOptions(files: {
   }
 }
 
-/** What Node says of a certificate whose authority is not among those that it was given. */
+/** Node's error codes for a certificate from an untrusted CA. */
 const UNTRUSTED =
   /^(?:UNABLE_TO_(?:GET_ISSUER_CERT(?:_LOCALLY)?|VERIFY_LEAF_SIGNATURE)|(?:DEPTH_ZERO_SELF_SIGNED|SELF_SIGNED)_CERT(?:_IN_CHAIN)?)$/;
 
-/** The same in words: the driver for MySQL puts a code of its own in place of Node's. */
+/** The messages of the same errors. The MySQL driver replaces Node's code with its own. */
 const UNTRUSTED_TEXT = /self.signed certificate|unable to (?:get (?:local )?issuer|verify the first) certificate/i;
 
 export function isUntrustedCaError(error: unknown): boolean {
@@ -47,7 +48,7 @@ export function isUntrustedCaError(error: unknown): boolean {
   return UNTRUSTED.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)));
 }
 
-/** The authority vouches for it, by another name. */
+/** Reports whether the certificate is from a trusted CA, but for a different host name. */
 export const isHostnameMismatchError = (error: unknown): boolean =>
   (error as { readonly code?: unknown } | null)?.code === 'ERR_TLS_CERT_ALTNAME_INVALID';
 

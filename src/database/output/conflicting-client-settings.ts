@@ -7,22 +7,23 @@ const PG_PLACE = ['PGHOST', 'PGHOSTADDR', 'PGPORT', 'PGDATABASE'];
 const MYSQL_PLACE = ['MYSQL_HOST', 'MYSQL_TCP_PORT', 'MYSQL_UNIX_PORT', 'MARIADB_UNIX_PORT'];
 
 /**
- * Variables by which libpq, and the clients of MySQL and MariaDB, would log in as somebody else or elsewhere. What only
- * says whom to trust, how to encrypt, or how a session begins (PGSSLROOTCERT, PGSSLCERT, PGOPTIONS...) is no rival: the
- * login stays the same, and without it a check could be missing. https://www.postgresql.org/docs/current/libpq-envars.html,
+ * Variables that would make libpq, MySQL or MariaDB clients log in as another user or to another server. Variables for
+ * trust, encryption or session settings (PGSSLROOTCERT, PGSSLCERT, PGOPTIONS...) do not conflict: the user stays the
+ * same, and removing them could disable a check.
+ * https://www.postgresql.org/docs/current/libpq-envars.html
  * https://dev.mysql.com/doc/refman/8.4/en/environment-variables.html
  */
 const CONFLICTING_VARIABLES: readonly { readonly to: readonly string[]; readonly are: readonly string[] }[] = [
   { to: PG_LOGIN, are: PG_LOGIN },
-  // A service says where, too.
+  // A service also specifies the address.
   { to: ['PGHOST', 'PGSERVICE'], are: PG_PLACE },
   { to: ['MYSQL_PWD', 'MYSQL_HOME'], are: ['MYSQL_PWD'] },
   { to: ['MYSQL_HOST', 'MYSQL_HOME'], are: MYSQL_PLACE },
-  // valkey-cli looks at its own first.
+  // valkey-cli prefers its own variable.
   { to: ['REDISCLI_AUTH'], are: ['VALKEYCLI_AUTH'] },
 ];
 
-/** libpq takes from these what a URL does not say, and an address wins over the host in it. */
+/** libpq fills in settings that a URL omits from these variables, and a host address overrides the URL's host name. */
 const URL_OVERRIDING_VARIABLES = ['PGHOSTADDR', 'PGSERVICE', 'PGSERVICEFILE'];
 
 /** Lists the caller's variables that would override a database credential's. */
@@ -34,15 +35,16 @@ export function listConflictingDatabaseVariables(own: ReadonlyMap<string, string
   ];
 }
 
-/** Options of MySQL's and MariaDB's clients that say who logs in, where, and whether the server is checked. */
+/** MySQL and MariaDB client options that set the user, the address or TLS verification. */
 const CONNECTION_OPTIONS = [
   ...['user', 'password', 'password1', 'password2', 'password3', 'default-auth'],
   ...['host', 'port', 'socket', 'protocol', 'pipe', 'ssl', 'ssl-mode', 'ssl-verify-server-cert'],
 ];
 
 /**
- * The clients read `~/.my.cnf` after the file of a job, and the last one wins (observed on MariaDB 10.11); no variable keeps them from it.
- * @throws QuorateError `environment-hostile` when it says who logs in or where, or cannot be read to see that.
+ * Checks that `~/.my.cnf` does not override a job's option file. Clients read it afterwards and the last value wins
+ * (observed on MariaDB 10.11), and no variable disables it.
+ * @throws QuorateError `environment-hostile` if it sets a connection option, or cannot be read.
  */
 export async function assertNoConflictingMyCnf(
   env: Readonly<Record<string, string | undefined>>,
@@ -64,7 +66,10 @@ function myCnfConflictError(what: string): QuorateError {
   });
 }
 
-/** Whether a line of an option file does. The clients take - and _ alike, and the beginning of a name for the whole. */
+/**
+ * Reports whether an option file line sets a connection option or includes another file. Clients treat - and _ alike,
+ * and accept a prefix of an option's name.
+ */
 function decides(line: string): boolean {
   const text = line.trim();
   if (/^!\s*include/.test(text)) return true;

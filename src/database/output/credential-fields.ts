@@ -5,13 +5,13 @@ import type { DatabaseAddress, DatabaseEngine } from '../drivers/driver-interfac
 import { listDatabaseHosts, formatDatabasePorts } from '../database-address.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
-/** A credential and where it is good for, as texts: exists only while something is written. */
+/** A credential and its database address as plain strings. Kept only while output is being written. */
 export interface CredentialFields {
   readonly username: string;
   readonly password: string;
-  /** Undefined where no format wants it. */
+  /** Undefined if no output format needs it. */
   readonly target: DatabaseAddress | undefined;
-  /** The id of its lease, which is no secret, where that is asked for. */
+  /** The lease ID, if it is requested. It is not secret. */
   readonly lease?: string;
 }
 
@@ -31,7 +31,7 @@ export const CREDENTIAL_FIELD_NAMES = [
   'lease',
 ] as const;
 
-/** Variables by the names that programs look for. Those whose value is not known are left out. */
+/** Sets of variable names that programs read. A variable whose value is unknown is omitted. */
 export const DATABASE_ENV_PRESETS = {
   // libpq: psql, pg_dump, and nearly every driver.
   pg: {
@@ -44,7 +44,7 @@ export const DATABASE_ENV_PRESETS = {
     PGSSLROOTCERT: 'sslrootcert',
     PGTARGETSESSIONATTRS: 'target_session_attrs',
   },
-  // The clients of MySQL and MariaDB read MYSQL_PWD, MYSQL_HOST and MYSQL_TCP_PORT; programs by convention the others.
+  // MySQL and MariaDB clients read MYSQL_PWD, MYSQL_HOST and MYSQL_TCP_PORT. The others are conventional.
   mysql: {
     MYSQL_HOST: 'host',
     MYSQL_TCP_PORT: 'port',
@@ -53,7 +53,7 @@ export const DATABASE_ENV_PRESETS = {
     MYSQL_PWD: 'password',
     MYSQL_SSL_CA: 'sslrootcert',
   },
-  // redis-cli and valkey-cli read REDISCLI_AUTH alone; programs by convention the others.
+  // redis-cli and valkey-cli read only REDISCLI_AUTH. The others are conventional.
   redis: {
     REDIS_URL: 'url',
     REDIS_HOST: 'host',
@@ -62,7 +62,7 @@ export const DATABASE_ENV_PRESETS = {
     REDIS_PASSWORD: 'password',
     REDISCLI_AUTH: 'password',
   },
-  // No program of MongoDB's reads any by itself; its manuals call the first one so.
+  // MongoDB's own programs read none of these. MONGODB_URI is the name that its manuals use.
   mongodb: {
     MONGODB_URI: 'url',
     MONGODB_HOST: 'host',
@@ -72,7 +72,7 @@ export const DATABASE_ENV_PRESETS = {
     MONGODB_PASSWORD: 'password',
   },
   url: { DATABASE_URL: 'url' },
-  // The URL of MariaDB's driver for Node, which Prisma uses, cannot name an authority.
+  // The URL of MariaDB's Node driver, which Prisma uses, cannot specify a CA.
   prisma: { DATABASE_URL: 'prisma-url', NODE_EXTRA_CA_CERTS: 'sslrootcert' },
   spring: {
     SPRING_DATASOURCE_URL: 'jdbc-url',
@@ -88,11 +88,11 @@ export const DATABASE_ENV_PRESET_NAMES = Object.keys(DATABASE_ENV_PRESETS) as re
 
 export type EnvVariableToFieldMap = Readonly<Record<string, CredentialFieldName>>;
 
-/** Whether a mapping can be filled only when it is known where the database is. */
+/** Reports whether a mapping has a field that needs the database's address. */
 export const envVariablesNeedDatabaseAddress = (mapping: EnvVariableToFieldMap): boolean =>
   Object.values(mapping).some((source) => !['username', 'password', 'lease'].includes(source));
 
-/** The text of a credential; the caller drops it as soon as it is written. */
+/** Exposes a credential as plain strings. The caller must discard them as soon as they are written. */
 export function toCredentialFields(
   { username, password, lease }: DatabaseCredential,
   target: DatabaseAddress | undefined,
@@ -100,13 +100,16 @@ export function toCredentialFields(
   return { username, password: password.exposeText(), target, lease: lease.id };
 }
 
-/** Every form of the password in which a program, or a log, may show it. */
+/** Returns every form in which a program or a log may show the password. */
 export const listValuesToMask = (fields: CredentialFields): readonly string[] => [
   ...[fields.password, percentEncode(fields.password)],
   ...(fields.target === undefined ? [] : [buildDatabaseUrl(fields, fields.target)]),
 ];
 
-/** The variables of a mapping. @throws QuorateError `usage` for what a variable, or a JDBC URL, cannot hold. */
+/**
+ * Returns the values of a mapping's variables.
+ * @throws QuorateError `usage` if a variable or a JDBC URL cannot represent a value.
+ */
 export function buildCredentialVariables(
   fields: CredentialFields,
   mapping: EnvVariableToFieldMap,
@@ -152,10 +155,10 @@ function valueOf(fields: CredentialFields, source: CredentialFieldName): string 
 }
 
 /**
- * `postgresql://user:password@host:port/database?sslmode=...&sslrootcert=...`; for MySQL `mysql://`, with MySQL's own
- * `ssl-mode` and `ssl-ca`: https://dev.mysql.com/doc/refman/8.4/en/connecting-using-uri-or-key-value-pairs.html. For
- * Redis `rediss://` with TLS, and nothing more: clients have no common words for whom to trust, and some refuse any that
- * they do not know.
+ * Builds a connection URL: `postgresql://user:password@host:port/database?sslmode=...&sslrootcert=...`. MySQL gets
+ * `mysql://` with `ssl-mode` and `ssl-ca`:
+ * https://dev.mysql.com/doc/refman/8.4/en/connecting-using-uri-or-key-value-pairs.html. Redis gets `rediss://` for TLS,
+ * and no parameters: its clients have no common parameter for a CA, and some reject unknown ones.
  */
 export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
@@ -182,12 +185,13 @@ const urlPlaces = (target: DatabaseAddress): string =>
     .map(({ host, port }) => `${urlHost(host)}:${port}`)
     .join(',');
 
-/** An authority's file that is longer than that has no room in a variable, which Linux ends at 128 KiB. */
+/** The size limit for a CA embedded in a URL, which must fit in a variable. Linux limits those to 128 KiB. */
 const MAX_INLINE_CA_BYTES = 64 * 1024;
 
 /**
- * mysql2 for Node, and what builds on it, passes over MySQL's own words and then does not encrypt. It takes `ssl` as JSON,
- * with the authority itself (observed on 3.24.6). Without the authority it trusts those of Node.
+ * Returns the `ssl` parameter for Node's mysql2 and libraries built on it, which ignore MySQL's TLS parameters and
+ * would not encrypt. The value is JSON with the CA certificate inline (observed on 3.24.6). Without a CA, mysql2 trusts
+ * Node's CAs.
  */
 function mysql2Tls({ tls, caFile }: DatabaseAddress): string {
   if (tls === 'disable' || tls === 'prefer') return '';
@@ -201,14 +205,15 @@ function readAuthority(file: string): string | undefined {
     const text = extractCertificates(readFileSync(file)).join('\n');
     return text === '' || text.length > MAX_INLINE_CA_BYTES ? undefined : text;
   } catch {
-    // It may lie where the credential is used, and not here.
+    // The file may exist only on the machine where the credential is used.
     return undefined;
   }
 }
 
 /**
- * Prisma's own engine, which migrates, knows no `verify-full` and checks nothing without `sslaccept=strict`. Its client
- * connects by pg, which checks the server by `sslmode=require` too, or by MariaDB's driver, which wants `ssl=true`.
+ * Builds a URL for Prisma. Its migration engine does not support `verify-full`, and verifies nothing without
+ * `sslaccept=strict`. Its client connects with pg, which verifies the server even with `sslmode=require`, or with
+ * MariaDB's driver, which needs `ssl=true`.
  */
 function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
@@ -230,8 +235,9 @@ function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
 }
 
 /**
- * pgjdbc takes libpq's words for TLS and decodes what is encoded: https://jdbc.postgresql.org/documentation/use/.
- * @throws QuorateError `usage` for what the driver has no word for: it would go on without.
+ * Builds a JDBC URL. pgjdbc accepts libpq's TLS parameters and percent-decodes values:
+ * https://jdbc.postgresql.org/documentation/use/.
+ * @throws QuorateError `usage` for a setting that the driver does not support and would ignore.
  */
 function jdbcUrl(target: DatabaseAddress): string {
   const { engine, host, database, tls, caFile, sessions = '' } = target;
@@ -243,7 +249,7 @@ function jdbcUrl(target: DatabaseAddress): string {
   return `jdbc:postgresql://${urlPlaces(target)}/${percentEncode(database)}?sslmode=${tls}${authority}${type}`;
 }
 
-/** Pgjdbc's words for libpq's. */
+/** Maps libpq's target_session_attrs to pgjdbc's targetServerType. */
 const SERVER_TYPES: Readonly<Record<string, string>> = {
   'read-write': 'primary',
   'primary': 'primary',
@@ -253,8 +259,8 @@ const SERVER_TYPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * MariaDB Connector/J from 3.0 on encrypts only when it is told to, has no word for `prefer`, and takes everything as it
- * stands, without decoding (observed on 3.5.3):
+ * Builds a URL for MariaDB Connector/J. Since 3.0 it encrypts only on request, has no `prefer` mode, and does not
+ * percent-decode values (observed on 3.5.3):
  * https://mariadb.com/docs/connectors/mariadb-connector-j/using-tls-ssl-with-mariadb-java-connector.
  */
 function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): string {
@@ -278,7 +284,7 @@ function unsupportedByJdbcError(what: string): QuorateError {
   });
 }
 
-/** An IPv6 address stands in brackets; a socket's path is encoded. */
+/** Formats a host for a URL: brackets an IPv6 address, and percent-encodes a socket path. */
 function urlHost(host: string): string {
   return /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host) ? `[${host}]` : percentEncode(host);
 }
@@ -294,7 +300,7 @@ export function toMysqlSslMode(tls: DatabaseAddress['tls']): string {
   return words[tls];
 }
 
-/** Everything but RFC 3986's unreserved characters: libraries differ in what else they take as it is. */
+/** Encodes everything except RFC 3986's unreserved characters, because libraries differ in what else they accept. */
 export function percentEncode(text: string): string {
   return encodeURIComponent(text).replaceAll(
     /[!'()*]/g,
@@ -302,7 +308,7 @@ export function percentEncode(text: string): string {
   );
 }
 
-/** A format has no way to write something; quorate does not write something else. */
+/** Returns the error for a value that a format cannot represent. quorate never alters the value to fit. */
 export function unrepresentableValueError(what: string, character: string): QuorateError {
   return new QuorateError('usage', `the credential contains ${character}, which ${what} cannot represent`, {
     hint: 'Choose another format: json and yaml can represent any value. The credential was revoked.',
@@ -310,9 +316,9 @@ export function unrepresentableValueError(what: string, character: string): Quor
 }
 
 /**
- * The options of a `mongodb://` address in the words that all of MongoDB's drivers share:
- * https://www.mongodb.com/docs/manual/reference/connection-string-options/. Java's passes over the authority's file, and
- * trusts what its own store has.
+ * Returns the options of a `mongodb://` URL, with the names that all MongoDB drivers share:
+ * https://www.mongodb.com/docs/manual/reference/connection-string-options/. The Java driver ignores the CA file, and
+ * uses its own trust store.
  */
 function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: DatabaseAddress): string {
   const options = new Map([['authSource', userDatabase]]);
@@ -329,7 +335,7 @@ function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: Dat
 const ALL = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies readonly DatabaseEngine[];
 const SQL = ['postgresql', 'mysql'] as const;
 
-/** The databases whose programs read the variables of a preset. */
+/** The database types whose clients read each preset's variables. */
 const PRESET_ENGINES: Readonly<Record<DatabaseEnvPresetName, readonly DatabaseEngine[]>> = {
   pg: ['postgresql'],
   mysql: ['mysql'],
@@ -342,7 +348,7 @@ const PRESET_ENGINES: Readonly<Record<DatabaseEnvPresetName, readonly DatabaseEn
   plain: ALL,
 };
 
-/** The same of what `db exec` and `db creds` write. What is not here is for all. */
+/** The database types that each output of `db exec` and `db creds` supports. An unlisted output supports all. */
 const KIND_ENGINES: Readonly<Record<string, readonly DatabaseEngine[]>> = {
   '--file pgpass': ['postgresql'],
   '--file pg-service': ['postgresql'],
@@ -370,7 +376,8 @@ export interface CredentialOutputOptions {
 }
 
 /**
- * Refuses what no program of the database reads. Of several presets one is enough: a script may serve several databases.
+ * Rejects output options that no client of the database reads. One matching preset is enough, because a script may
+ * serve several databases.
  * @throws QuorateError `usage`.
  */
 export function assertOutputOptionsMatchDatabase(

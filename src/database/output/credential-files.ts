@@ -8,13 +8,13 @@ import { renderCredentialText } from './formats.ts';
 
 export type CredentialFileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
 
-/** A private folder for a job's files, which is removed also when quorate is killed. */
+/** A private folder for a job's files, which is removed even if quorate is killed. */
 export interface CredentialFolder {
   /** Returns the variables by which programs find the credential's file. None holds the password. */
   variables(kind: CredentialFileKind, fields: CredentialFields): ReadonlyMap<string, string>;
-  /** Writes the credential's file, and replaces an earlier one in one step. */
+  /** Writes the credential's file, atomically replacing an earlier one. */
   write(kind: CredentialFileKind, fields: CredentialFields): Promise<void>;
-  /** Writes the certificates of an authority, in PEM, and returns the file. */
+  /** Writes PEM CA certificates to a file, and returns its path. */
   writeAuthority(pem: string): Promise<string>;
   remove(): Promise<void>;
 }
@@ -25,7 +25,7 @@ export async function createCredentialFolder(
 ): Promise<CredentialFolder> {
   const place = await PrivateFolder.make(env, warn);
   const folder = place.path;
-  // MySQL's and MariaDB's clients look for this very name in the folder that MYSQL_HOME names.
+  // MySQL and MariaDB clients look for this exact name in the MYSQL_HOME folder.
   const pathFor = (kind: CredentialFileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
   return {
     variables(kind, fields) {
@@ -53,13 +53,14 @@ export async function createCredentialFolder(
   };
 }
 
-/** For programs that read it themselves. */
+/** Renders the credential as JSON, for programs that parse it themselves. */
 export const renderCredentialJson = ({ username, password, target }: CredentialFields): string =>
   `${JSON.stringify({ username, password, ...omitUndefined({ target }) })}\n`;
 
 /**
- * MariaDB's clients look at MARIADB_HOME in place of MYSQL_HOME; MySQL's read `~/.mylogin.cnf` last, if no other is named.
- * Some of them refuse a file that names a database.
+ * Returns the variables that point clients at the option file. MariaDB clients prefer MARIADB_HOME to MYSQL_HOME. MySQL
+ * clients read `~/.mylogin.cnf` last, unless another login file is named. The database is a variable, because some
+ * clients reject an option file that names one.
  */
 function mysqlVariables(folder: string, { target }: CredentialFields): Readonly<Record<string, string>> {
   const database = target === undefined ? {} : { MYSQL_DATABASE: target.database };

@@ -9,12 +9,12 @@ import {
   buildCredentialVariables,
 } from './credential-fields.ts';
 
-/** How a credential can be written, besides JSON and YAML. */
+/** The output formats for a credential, besides JSON and YAML. */
 export type CredentialTextFormat = 'env' | 'url' | 'pgpass' | 'my.cnf' | 'github' | 'gitlab' | 'dotenv' | 'pg-service';
 
 /**
- * The text of a credential in a format that a program reads, ending with a newline.
- * @throws QuorateError `usage` when the format cannot express it: nothing is left out, and nothing replaced.
+ * Renders a credential in the given format, with a trailing newline.
+ * @throws QuorateError `usage` if the format cannot represent a value. Values are never omitted or altered.
  */
 export function renderCredentialText(
   format: CredentialTextFormat,
@@ -56,26 +56,26 @@ function known({ target }: CredentialFields): NonNullable<CredentialFields['targ
   });
 }
 
-/** For POSIX shells: between single quotes everything is itself but a single quote. */
+/** Quotes a value for POSIX shells, where every character in single quotes is literal except the single quote. */
 function shellQuote(value: string): string {
   return `'${value.replaceAll("'", "'\\''")}'`;
 }
 
 /**
- * For the dotenv readers of Node, npm, Ruby, Python and Compose, which agree on little: a quoted text that needs no
- * escape is read alike by all. A backslash before a quote or another one is not.
+ * Quotes a value for the dotenv parsers of Node, npm, Ruby, Python and Compose. They agree only on quoted text that
+ * needs no escapes, and differ on a backslash before a quote or another backslash.
  */
 function dotenvQuote(value: string): string {
   if (/\r/.test(value)) throw unrepresentableValueError('a dotenv file', 'a carriage return');
   if (/\\[\\']/.test(value) || value.endsWith('\\'))
     throw unrepresentableValueError('a dotenv file', 'an ambiguous backslash');
   if (!value.includes("'")) return `'${value}'`;
-  // Between double quotes $ and \ mean something to most.
+  // Most parsers interpret $ and \ in double quotes.
   if (!/["\\$`]/.test(value)) return `"${value}"`;
   throw unrepresentableValueError('a dotenv file', 'a mix of single quotes and special characters');
 }
 
-/** GitLab's dotenv reports: no quoting, blanks at the ends are cut, one line. */
+/** Validates a value for a GitLab dotenv report, which has no quoting, trims whitespace, and allows only one line. */
 function gitlabValue(value: string): string {
   if (/[\r\n]/.test(value)) throw unrepresentableValueError("GitLab's dotenv report", 'a newline');
   if (value.trim() !== value) throw unrepresentableValueError("GitLab's dotenv report", 'trailing whitespace');
@@ -84,9 +84,9 @@ function gitlabValue(value: string): string {
   return value;
 }
 
-/** `NAME<<MARK`, the value, `MARK`: for the files that GITHUB_ENV and GITHUB_OUTPUT name. */
+/** Renders `NAME<<MARK`, the value and `MARK`, for the GITHUB_ENV and GITHUB_OUTPUT files. */
 function githubBlock(name: string, value: string): string {
-  // The runner ends lines at a lone carriage return too.
+  // The runner also treats a lone carriage return as a line ending.
   if (value.includes('\r')) throw unrepresentableValueError("GitHub's environment file", 'a carriage return');
   let mark = 'QUORATE';
   while (value.split('\n').includes(mark)) mark += '_';
@@ -94,8 +94,8 @@ function githubBlock(name: string, value: string): string {
 }
 
 /**
- * https://www.postgresql.org/docs/current/libpq-pgpass.html. libpq looks up its own default socket folder, and which that
- * is depends on how it was built, as `localhost`.
+ * Renders pgpass lines: https://www.postgresql.org/docs/current/libpq-pgpass.html. A socket also gets a `localhost`
+ * line, because libpq looks up its default socket folder, which depends on its build, under that name.
  */
 function pgpass(fields: CredentialFields): readonly string[] {
   const target = known(fields);
@@ -110,7 +110,7 @@ function pgpass(fields: CredentialFields): readonly string[] {
   });
 }
 
-/** A section of a connection service file; libpq takes a line as it is, but for blanks at its end. */
+/** Renders a section of a connection service file. libpq reads each line literally, except for trailing whitespace. */
 function pgService(fields: CredentialFields): string {
   const target = known(fields);
   const { username: user, password } = fields;
@@ -134,7 +134,7 @@ function pgService(fields: CredentialFields): string {
   return lines(['[quorate]', ...present.map(([key, value]) => `${key}=${value ?? ''}`)]);
 }
 
-/** An option file of MySQL's and MariaDB's clients, and of drivers that read such a file. */
+/** Renders an option file for MySQL and MariaDB clients, and for drivers that read one. */
 function myCnf(fields: CredentialFields): string {
   const { target, username, password } = fields;
   const place: readonly string[] =
@@ -150,8 +150,8 @@ function myCnf(fields: CredentialFields): string {
 }
 
 /**
- * A value of an option file; quoted ones know these escapes, and no # begins a comment in them. One that needs no quotes
- * has none: MySQL's driver for Python takes those of a password for a part of it.
+ * Quotes an option file value. In quotes, these escapes apply and # does not start a comment. A value that needs no
+ * quotes gets none, because MySQL's Python driver treats them as part of the password.
  */
 function optionQuote(value: string): string {
   if (/^[A-Za-z0-9._-]+$/.test(value)) return value;
@@ -168,9 +168,9 @@ function optionQuote(value: string): string {
 }
 
 /**
- * `loose-` lets MySQL's and MariaDB's clients pass over each other's words with a warning. MariaDB's library, by which
- * drivers read the file, passes over whatever begins so: what checks the server stands in a group that is MariaDB's alone.
- * Its clients check from 11.4 on unless they are told not to, and have no word for a check without the name.
+ * Returns the TLS lines of an option file. With `loose-`, MySQL and MariaDB clients ignore each other's options with a
+ * warning. MariaDB's library, with which drivers read the file, ignores all `loose-` options, so verification is set in
+ * a MariaDB-only group. MariaDB clients verify by default since 11.4, and cannot verify the CA without the host name.
  */
 function tlsOptions({ tls, caFile, host }: NonNullable<CredentialFields['target']>): readonly string[] {
   if (host.startsWith('/')) return [];

@@ -10,7 +10,7 @@ import { getListKeys, type ResponseFields, getResponseData } from '../../vault/r
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../database-address.ts';
 
-/** Another connection that logs in with an account of the same name. */
+/** Another connection that logs in with the same account name. */
 export interface ConnectionSharingDatabaseAccount {
   /** `MOUNT/NAME`, or the setup file that describes it. */
   readonly name: string;
@@ -19,13 +19,13 @@ export interface ConnectionSharingDatabaseAccount {
 
 interface Neighbours {
   readonly found: readonly ConnectionSharingDatabaseAccount[];
-  /** Paths that this login may not see: what is there is not known. */
+  /** Paths that the token may not read, so their connections are unknown. */
   readonly unseen: readonly string[];
 }
 
 /**
- * Looks through every database engine that the login may see for connections with the same account's name.
- * @throws QuorateError as a request does.
+ * Searches every database secrets engine visible to the token for connections with the same account name.
+ * @throws QuorateError from a request.
  */
 export async function findConnectionsSharingDatabaseAccount(
   caller: VaultRequester,
@@ -40,7 +40,7 @@ export async function findConnectionsSharingDatabaseAccount(
     if (reply.status !== 404) unseen.push(path);
     return undefined;
   };
-  // The second way shows those mounts alone that the login has a part in: the others stay unseen.
+  // The fallback lists only the mounts on which the token has a capability. The others are not searched.
   const mounts = (await read(...apiCall('mounts'))) ?? (await read(...apiCall('readVisibleMounts')))?.['secret'];
   const engines = Object.entries(mounts ?? {}).flatMap(([path, about]) =>
     (about as ResponseFields | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
@@ -57,13 +57,15 @@ export async function findConnectionsSharingDatabaseAccount(
       found.push({ name: `${engine}/${one}`, target: targetOf(url) });
     }
   }
-  // Each has engines of its own, which a login of this one does not see.
+  // Child namespaces have their own engines, which are not searched.
   const namespaces = getListKeys(await caller.request(...apiCall('listNamespaces'), undefined, options));
   unseen.push(...namespaces.map((one) => `the namespace ${one}`));
   return { found, unseen };
 }
 
-/** Older connections have the login in the address itself, of which the server shows the name. */
+/**
+ * Returns a connection's account name. Older connections embed the credentials in the URL, where Vault shows the name.
+ */
 function accountOf(username: unknown, url: string): string | undefined {
   if (typeof username === 'string' && username !== '') return username;
   const [, named] = /^(?:[a-z]+:\/\/)?([^:@/]+)(?::[^@]*)?@/.exec(url) ?? [];
@@ -79,9 +81,10 @@ function targetOf(url: string): DatabaseAddress | undefined {
 }
 
 /**
- * A new password for the account locks out everybody else who uses it.
- * @param elsewhere names of neighbours that are known to use another database server.
- * @throws QuorateError `database-account-unfit` for the first neighbour that uses the account at the same database, or may do so.
+ * Checks that no other connection uses the account, because a new password would lock it out.
+ * @param elsewhere names of connections that are known to use another database server.
+ * @throws QuorateError `database-account-unfit` for the first connection that uses, or may use, the account on the same
+ * database server.
  */
 export async function assertDatabaseAccountNotShared(
   { mount, name, username, target }: DatabaseConnectionConfig,
@@ -111,31 +114,31 @@ export async function assertDatabaseAccountNotShared(
   }
 }
 
-/** `unknown`: a name cannot be resolved from here, or means something only on the machine that uses it. */
+/** `unknown`: a name cannot be resolved from here, or is meaningful only on the machine that uses it. */
 type Sameness = 'same' | 'other' | 'unknown';
 
 type Place = Pick<DatabaseAddress, 'engine' | 'host' | 'port'>;
-/** Every address of a name; empty where there is none. */
+/** Resolves a host name to all its addresses, or to none if the lookup fails. */
 type Resolve = (host: string) => Promise<readonly string[]>;
 
 const resolveHere: Resolve = async (host) =>
   (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address);
 
-/** Whether two addresses, as one machine uses them, lead to the same database server, however they are spelled. */
+/** Determines whether two addresses used by one machine refer to the same database server, however they are spelled. */
 export async function detectSameDatabaseServer(
   one: Place,
   two: Place,
   resolve: Resolve = resolveHere,
 ): Promise<Sameness> {
   if (one.engine !== two.engine) return 'other';
-  // A socket of MySQL has no port.
+  // A MySQL socket has no port.
   const hasPorts = one.engine === 'postgresql' || !(one.host.startsWith('/') || two.host.startsWith('/'));
   if (hasPorts && one.port !== two.port) return 'other';
   const [first, second] = [plain(one.host), plain(two.host)];
   if (first === second) return 'same';
   const [here, there] = [isLocal(first), isLocal(second)];
   if (here && there) return 'same';
-  // What is local to the one who connects may have another name as well.
+  // The connecting machine may also reach itself under another name.
   if (here || there) return 'unknown';
   const [some, others] = await Promise.all([addresses(first, resolve), addresses(second, resolve)]);
   if (some.some((address) => others.includes(address))) return 'same';
@@ -148,6 +151,6 @@ const isLocal = (host: string): boolean => host.startsWith('/') || isLoopbackHos
 
 async function addresses(host: string, resolve: Resolve): Promise<readonly string[]> {
   const found = isIP(host) === 0 ? await resolve(host) : [host];
-  // One spelling of each: IPv6 has many.
+  // Normalise IPv6 addresses, which have many spellings.
   return found.map((one) => (isIP(one) === 6 ? new URL(`http://[${one}]`).hostname : one));
 }

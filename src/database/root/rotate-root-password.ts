@@ -22,53 +22,53 @@ import { pollUntil } from '../../core/retry.ts';
 interface RotateRequest {
   readonly caller: VaultSession;
   readonly connection: DatabaseConnectionConfig;
-  /** Whose credential is made and revoked for the proof. */
+  /** The role whose credential is issued and revoked to verify the password. */
   readonly role: string;
   readonly second: SecondDatabaseAdmin;
-  /** The password that is live before, where somebody knows it. */
+  /** The current password, if the user supplied it. */
   readonly old:
     | { readonly databases: DatabaseConnector; readonly target: DatabaseAddress; readonly password: Secret }
     | undefined;
-  /** Whether sessions that are not the server's are left to fail at their next login. */
+  /** Whether to rotate despite other clients' sessions. Their next login will fail. */
   readonly acceptSessions: boolean;
-  /** Asked right before the rotation; throws to stop it. */
+  /** Asks for confirmation just before the rotation. Throws to cancel it. */
   readonly agree: () => Promise<void>;
-  /** Asked before the second admin sets a password; throws to stop it. */
+  /** Asks for confirmation before the second administrator sets a password. Throws to cancel the repair. */
   readonly agreeRepair: () => Promise<void>;
   readonly say: (text: string) => void;
   readonly signal: AbortSignal;
-  /** Milliseconds to wait for a database, or a server, that was lost in the middle. */
+  /** The time in milliseconds to wait for a database or a Vault server that becomes unreachable during the rotation. */
   readonly patience: number;
 }
 
-/** What came of it, with what proves it. Nothing in it is secret. */
+/** The outcome of a rotation, and its verification. It contains no secrets. */
 export interface RootRotationResult {
   readonly connection: string;
   readonly account: string;
-  /** `repaired`: the server had a password that the database does not take, and the second admin set another one. */
+  /** `repaired`: the database rejected Vault's password, and the second administrator set a new one. */
   readonly outcome: 'rotated' | 'repaired';
   readonly proof: {
-    /** The server has logged in afresh, and made a credential that it then revoked. */
+    /** Vault has logged in again, and has issued and revoked a credential. */
     readonly server: 'logs-in';
-    /** `refused-before`: what was given did not open the database beforehand either. */
+    /** `refused-before`: the supplied old password was already invalid before the rotation. */
     readonly oldPassword: 'refused' | 'refused-before' | 'not-given';
   };
 }
 
 const POLL_INTERVAL_MS = 500;
-/** How long the server may take to close the sessions that it had. */
+/** The time that Vault may take to close its previous sessions. */
 const SESSION_CLOSE_WAIT_MS = 1_500;
 const REQUEST_TIMEOUT_MS = 30_000;
-/** How long a standby may take to follow the leader. */
+/** The time that a standby may take to catch up with the active node. */
 const REPLICATION_WAIT_MS = 3_000;
 
 /**
- * Gives the connection's account a password that only the server knows, and proves it; where the server has lost it, at
- * COMMIT or in an earlier run that was killed, the second admin sets another one, which goes to the server alone.
- * Killed at any moment, the next run finds out what is so, and goes on.
- * @throws QuorateError `database-account-unfit`, `preflight-failed` (somebody else uses the account), `database-unreachable`;
- *   `database-password-lost` when the repair is not agreed to; `outcome-unknown` when it could not be settled in time:
- *   run it again; as `issue`.
+ * Gives the connection's account a password that only Vault knows, and verifies it. If Vault has lost the password, at
+ * COMMIT or in an earlier killed run, the second administrator sets a new one, which is sent only to Vault. If this is
+ * killed at any point, the next run determines the state and continues.
+ * @throws QuorateError `database-account-unfit`, `preflight-failed` (another client uses the account),
+ * `database-unreachable`; `database-password-lost` if the repair is not confirmed; `outcome-unknown` if the outcome
+ * could not be determined in time (run it again); as `issueDatabaseCredential`.
  */
 export async function rotateDatabaseRootPassword(request: RotateRequest): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
@@ -80,7 +80,7 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
     );
     return repair(request, 'refused-before');
   }
-  // Each peer has sessions of its own (OpenBao 2.7.2).
+  // Each peer has its own database sessions (OpenBao 2.7.2).
   await caller.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
   await assertNoOtherSessions(request, before);
   await proveServer(request);
@@ -94,7 +94,10 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
   return settle(request, fault, oldBefore === 'accepted');
 }
 
-/** Undefined when the server said that it is done, else what went wrong: it may be done all the same. */
+/**
+ * Requests the rotation. Returns undefined on success, or else the error, in which case the rotation may still have
+ * happened.
+ */
 async function askToRotate({ caller, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
   const path = `${connection.mount}/rotate-root/${connection.name}`;
   const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT_MS };
@@ -112,7 +115,7 @@ async function askToRotate({ caller, connection, signal }: RotateRequest): Promi
 const ADMIN_POLICY_HINT =
   'Use a token that has the admin policy (its name ends in -admin) created by quorate db setup.';
 
-/** Finds out which password is live, whatever the server said or did not say. */
+/** Determines which password is valid, regardless of Vault's response to the rotation. */
 async function settle(
   request: RotateRequest,
   fault: QuorateError | undefined,
@@ -131,7 +134,7 @@ async function settle(
       hint: 'Nothing has changed. Fix the cause, then run the command again.',
     });
   }
-  // It logs in, and without an old password that was live before nobody can tell with which one.
+  // Vault can log in, but without a previously valid old password to test, it is unknown which password it uses.
   if (fault !== undefined && !(oldWasLive && old === 'refused')) {
     throw new QuorateError('outcome-unknown', `it is not known whether the password was rotated: ${fault.message}`, {
       hint: 'Vault can still log in to the database. Run the command again: a second rotation is safe.',
@@ -169,7 +172,9 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
   return finish(request, 'repaired', old === 'refused');
 }
 
-/** For every engine's statements and every connection's address: letters and digits. */
+/**
+ * Generates a password of letters and digits, which is safe in every engine's statements and in every connection URL.
+ */
 function freshPassword(): Secret {
   const bytes = randomBytes(30);
   try {
@@ -179,11 +184,11 @@ function freshPassword(): Secret {
   }
 }
 
-/** A reply that was lost does not matter: the login afterwards tells. */
+/** Stores the password in Vault's connection. A lost response is harmless: the next login shows the outcome. */
 async function giveToServer({ caller, connection }: RotateRequest, password: Secret): Promise<void> {
   const path = `${connection.mount}/config/${connection.name}`;
   const body = { password, verify_connection: true };
-  // Not to be cancelled: between the database and the server the password is nobody's.
+  // Not cancellable: the database already has the password, and it is lost unless Vault stores it.
   const options = { timeout: REQUEST_TIMEOUT_MS, repeatable: true };
   const reply = await caller.request('POST', path, body, options).catch((error: unknown) => {
     if (isNoResponseError(error)) return undefined;
@@ -225,7 +230,7 @@ async function finish(
   };
 }
 
-/** The server makes a credential and revokes it, each of which takes a login with the account. */
+/** Verifies Vault's password by issuing and revoking a credential, both of which use the account. */
 async function proveServer({ caller, connection, role, signal }: RotateRequest): Promise<void> {
   const credential = await issueDatabaseCredential(caller, connection.mount, role, { signal });
   credential.password.wipe();
@@ -262,8 +267,8 @@ async function assertNoOtherSessions(request: RotateRequest, before: readonly Da
 }
 
 /**
- * Has the server log in afresh. A standby that answers by itself has the old password for a moment after a rotation: a
- * refusal counts once it lasts.
+ * Makes Vault log in to the database again. A standby that handles the request itself briefly has the old password
+ * after a rotation, so a rejection counts only if it persists.
  */
 async function logsIn(
   { caller, connection }: RotateRequest,
@@ -276,7 +281,10 @@ async function logsIn(
   );
 }
 
-/** @throws QuorateError `outcome-unknown` when the database, or the server, does not come back in time. */
+/**
+ * Retries Vault's database login through an outage.
+ * @throws QuorateError `outcome-unknown` if the database or Vault does not recover in time.
+ */
 async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResult> {
   const { patience, signal } = request;
   const until = Date.now() + patience;

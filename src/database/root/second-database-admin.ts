@@ -10,25 +10,30 @@ import type { Secret } from '../../core/secret.ts';
 import { readMysqlGrants } from '../mysql-accounts.ts';
 import { listMongodbSessions, readMongodbPrivileges, listMongodbSuperusers } from '../mongodb-accounts.ts';
 
-/** Somebody's session on the database with the connection's account. */
+/** A database session that uses the connection's account. */
 export interface DatabaseAccountSession {
   readonly id: string;
-  /** Where it comes from, as far as the database tells. */
+  /** The client's address, if the database reports it. */
   readonly from: string;
 }
 
-/** Another administrator of the database: who can give the connection's account a new password when the server lost its own. */
+/** A second database administrator, who can reset the password of the connection's account if Vault loses it. */
 export interface SecondDatabaseAdmin {
   /**
-   * That the account is there, that this administrator is somebody else and can alter it, and that the account is not
-   * the only superuser. Changes nothing. @throws QuorateError `database-account-unfit`.
+   * Checks that the account exists, that this administrator can alter it, and that it is not the only superuser.
+   * Changes nothing.
+   * @throws QuorateError `database-account-unfit`.
    */
   check(): Promise<void>;
-  /** Who is logged in with the account right now. @throws as a query. */
+  /**
+   * Lists the account's open sessions.
+   * @throws as `DatabaseSession.query`.
+   */
   sessions(): Promise<readonly DatabaseAccountSession[]>;
   /**
-   * @throws QuorateError `database-failed`, `database-unreachable`, `database-timeout`: it is not known then whether it
-   *   took effect.
+   * Sets the account's password.
+   * @throws QuorateError `database-failed`, `database-unreachable`, `database-timeout`. It is then unknown whether the
+   * change took effect.
    */
   setPassword(password: Secret): Promise<void>;
   close(): Promise<void>;
@@ -41,7 +46,10 @@ interface SecondAdminRequest {
   readonly account: string;
 }
 
-/** @throws QuorateError as `Databases.open`. */
+/**
+ * Logs in as the second administrator.
+ * @throws QuorateError `database-account-unfit`; as `DatabaseConnector.open`.
+ */
 export async function connectAsSecondAdmin(
   databases: DatabaseConnector,
   { target, user, password, account }: SecondAdminRequest,
@@ -85,7 +93,7 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
       if (row['super'] === true && row['others'] === 0) {
         throw onlySuperuser(account);
       }
-      // To what it is already: it takes the same right as a new password does.
+      // Set the limit to its current value: this needs the same privilege as setting a password.
       await session
         .query(`ALTER ROLE ${role} CONNECTION LIMIT ${String(Number(row['most']))}`)
         .catch((error: unknown) => {
@@ -101,7 +109,7 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
       return rows.map((row) => ({ id: String(row['id']), from: String(row['at']) }));
     },
     async setPassword(password) {
-      // The database's statement log then never sees the password.
+      // Sending a verifier keeps the password out of the database's statement log.
       await session.query(`ALTER ROLE ${role} PASSWORD '${computeScramVerifier(password)}'`);
     },
     close: () => session.close(),
@@ -109,8 +117,8 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
 }
 
 /**
- * What PostgreSQL stores for a password, RFC 5803 section 3 in its own notation:
- * https://www.postgresql.org/docs/current/catalog-pg-authid.html. The password has to be plain ASCII.
+ * Computes the SCRAM verifier that PostgreSQL stores for a password (RFC 5803, section 3, in PostgreSQL's notation):
+ * https://www.postgresql.org/docs/current/catalog-pg-authid.html. The password must be ASCII.
  */
 export function computeScramVerifier(password: Secret, salt: Uint8Array = randomBytes(16), rounds = 4096): string {
   const salted = password.expose((bytes) => pbkdf2Sync(bytes, salt, rounds, 32, 'sha256'));
@@ -156,7 +164,7 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondD
   };
 }
 
-/** For an account in the database `admin`. */
+/** Returns the MongoDB implementation, for an account in the `admin` database. */
 function mongodb(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   return {
     async check() {

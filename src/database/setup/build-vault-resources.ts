@@ -7,7 +7,7 @@ import { databaseLeasePolicyName, databaseAuthRolePolicyName, buildDatabasePolic
 import type { LoadedDatabaseSetup, DatabaseSetup, DatabaseAuthRole } from './schema.ts';
 import { getDatabaseSetupEngine } from './select-engine.ts';
 
-/** Everything, in the order in which it is written. */
+/** Returns all Vault resources of a setup, in the order in which they are written. */
 export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup): readonly VaultResource[] {
   const { mount, connection, roles, login, idempotency, network } = setup;
   return [
@@ -53,7 +53,7 @@ function connectionData(
   };
 }
 
-/** Whoever logs in may ask for the credentials of these roles. */
+/** Returns the auth roles, each with the policies for requesting its database roles' credentials. */
 export const buildDatabaseAuthRoles = (
   logins: readonly DatabaseAuthRole[],
   network: readonly string[],

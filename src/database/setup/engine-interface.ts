@@ -2,33 +2,31 @@ import type { DatabaseSession, DatabaseEngine } from '../drivers/driver-interfac
 import { QuorateError } from '../../core/errors.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from './schema.ts';
 
-/** What a setup has to know of a kind of database; one file for each in `engines/`, chosen in `select-engine.ts`. */
+/** The database-specific part of a setup. Each has a file in `engines/`, and is selected in `select-engine.ts`. */
 export interface DatabaseSetupEngine {
-  /** The protocol that this machine logs in by. */
+  /** The protocol with which this machine logs in. */
   readonly protocol: DatabaseEngine;
-  /** What makes and removes a user of the role. */
+  /** Returns the statements that create and revoke a user of the role. */
   statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnection): RoleSqlStatements;
   /**
-   * What the server's plugin for this database takes, besides account and roles: its name, the address, TLS.
-   * @param ca the text of the authority in the file.
+   * Returns the plugin's settings besides the account and roles: the plugin name, the address and TLS.
+   * @param ca the contents of the setup's CA file.
    */
   connectionData(connection: DatabaseSetupConnection, ca: string | undefined): Readonly<Record<string, unknown>>;
   /**
-   * Names that tell which connection made a user: another server's users on the same database must not be taken for
-   * ours. The last part is when it was made. Undefined where the server's plugin has names of its own.
+   * Returns a template for user names that identify their connection, so that another Vault server's users on the same
+   * database are not mistaken for this one's. Names end in the creation time. Undefined if the plugin chooses the
+   * names.
    */
   usernameTemplate(connection: DatabaseSetupConnection): string | undefined;
-  /**
-   * What a database's own administrator runs once, so that the setup has an account of its own to work with. SQL, or
-   * whatever else the database is told things by.
-   */
+  /** Returns the SQL or other commands that a database administrator runs once, to create Vault's dedicated account. */
   accountSql(setup: DatabaseSetup): string;
   /**
-   * Whether the account that the connection would use is one to use: not the only superuser (a rotation of its password
-   * that goes wrong would lock everybody out), and with the rights that the statements need.
+   * Checks that the connection's account has the privileges that the statements need, and is not the only superuser,
+   * whose failed password rotation would lock out all administrators.
    * @param database a session of that account.
    * @returns warnings.
-   * @throws QuorateError `database-account-unfit`; what the database's queries throw.
+   * @throws QuorateError `database-account-unfit`; as `DatabaseSession.query`.
    */
   checkAccount(database: DatabaseSession, setup: DatabaseSetup): Promise<readonly string[]>;
 }
@@ -50,13 +48,13 @@ export const ONLY_SUPERUSER_MESSAGE = 'is the only superuser of this database se
 export const superuserWarning = (admin: string): string =>
   `${admin} is a superuser. Use a dedicated account with fewer privileges: see --account-sql.`;
 
-/** A text in SQL; the setup lets no backslash in. */
+/** Quotes a SQL string literal. The setup schema rejects backslashes. */
 export const quoteSqlLiteral = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
-/** `HOST:PORT` of an address; IPv6 in brackets. */
+/** Formats `HOST:PORT`, with an IPv6 address in brackets. */
 export const formatHostAndPort = ({ host, port }: DatabaseSetupConnection, standard: number): string =>
   `${host.includes(':') ? `[${host}]` : host}:${port ?? standard}`;
 
-/** A `usernameTemplate` for databases that take at least the 63 characters of PostgreSQL. */
+/** Builds the `usernameTemplate` for databases that allow names of at least 63 characters, PostgreSQL's limit. */
 export const buildLongDatabaseUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>
   `{{printf "%s-%s-%s-%s" "${name.slice(0, 18)}" (.RoleName | truncate 18) (random 12 | lowercase) (unix_time)}}`;

@@ -8,12 +8,12 @@ import { databaseLeasePolicyName, databaseAuthRolePolicyName, parseRoleFromPolic
 import type { DatabaseSetup } from './schema.ts';
 
 /**
- * Roles are known by the policy that the setup made for whoever asks for them: its text names the mount, the connection
- * and the role. A login is taken for the setup's own if it gives access to roles of this connection and to nothing else,
- * with the settings that a setup writes. What has any other policy was made by somebody else, and so was everything of
- * another connection.
- * @returns in the order in which it is to be removed: what the others are known by is last.
- * @throws QuorateError `denied`, `server-error`, and as a request does.
+ * Finds the roles and auth roles that an earlier setup created and the file no longer defines. A role is recognised by
+ * its auth role policy, whose text names the mount, the connection and the role. An auth role is recognised if it
+ * grants only this connection's roles, with the settings that a setup writes. Auth roles with any other policy, and
+ * other connections' resources, are left alone.
+ * @returns the resources in deletion order. The policy that identifies the others comes last.
+ * @throws QuorateError `denied`, `server-error`, or a request's error.
  */
 export async function findObsoleteDatabaseResources(
   session: PeerSession,

@@ -6,16 +6,22 @@ import { idempotencyStorePolicyRules } from '../../credentials/idempotency-store
 import { databaseTokenRoleName } from '../token-role.ts';
 import type { DatabaseSetup, DatabaseSetupRole } from './schema.ts';
 
-/** The policy of the child token that a lease hangs on: to get it, keep it, end it, and see that it is gone. */
+/**
+ * Returns the policy name for a lease's child token. The policy allows requesting, renewing, revoking and looking up
+ * the lease.
+ */
 export const databaseLeasePolicyName = (role: string): string => `quorate-db-${role}`;
-/** The policy of who may ask for the role's credentials. */
+/** Returns the policy name for auth roles that may request the role's credentials. */
 export const databaseAuthRolePolicyName = (role: string): string => `quorate-db-${role}-login`;
-/** The role of such a policy; undefined for any other. */
+/** Returns the role of a `databaseAuthRolePolicyName` policy, or undefined for any other policy. */
 export const parseRoleFromPolicyName = (policy: string): string | undefined =>
   /^quorate-db-([a-z0-9][a-z0-9_-]*)-login$/.exec(policy)?.[1];
-/** The policy of people who look after all leases of a mount. */
+/** Returns the policy name for operators who manage all leases of a mount. */
 const operatorPolicy = (mount: string): string => `quorate-db-${mount}-operator`;
-/** The policy of who rotates the connection's own password, and repairs the connection: whoever has it can point the connection elsewhere. */
+/**
+ * Returns the policy name for rotating and repairing the connection's password. Its holders can also point the
+ * connection at another server.
+ */
 const adminPolicy = (mount: string, connection: string): string => `quorate-db-${mount}-${connection}-admin`;
 
 const LEASES = [
@@ -27,7 +33,10 @@ const LEASES = [
   ['auth/token/revoke-self', 'update'],
 ] as const;
 
-/** By name, the policies that a setup needs. @throws QuorateError `document-invalid` where two have one name. */
+/**
+ * Returns a setup's policies by name.
+ * @throws QuorateError `document-invalid` if two would have the same name.
+ */
 export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<string, string>> {
   const policies: Record<string, string> = {};
   const add = (name: string, rules: readonly PolicyRule[]): void => {
@@ -43,7 +52,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     add(databaseAuthRolePolicyName(role.name), loginRules(setup, role));
   }
   add(operatorPolicy(setup.mount), [
-    // Listing leases takes sudo.
+    // Listing leases requires sudo.
     [`sys/leases/lookup/${setup.mount}/creds/*`, 'list', 'sudo'],
     [`sys/leases/lookup/${setup.mount}/creds`, 'list', 'sudo'],
     [`${setup.mount}/roles`, 'list'],
@@ -54,14 +63,14 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
   ]);
   const { name } = setup.connection;
   add(adminPolicy(setup.mount, name), [
-    // Another connection with the same account would be locked out.
+    // To find other connections with the same account, which a rotation would lock out.
     ['sys/mounts', 'read'],
     [`${setup.mount}/config`, 'list'],
     [`${setup.mount}/config/*`, 'read'],
     [`${setup.mount}/config/${name}`, 'read', 'update'],
     [`${setup.mount}/reset/${name}`, 'update'],
     [`${setup.mount}/rotate-root/${name}`, 'update'],
-    // One is made and revoked to prove that the server logs in.
+    // A credential is issued and revoked to verify that Vault can log in.
     ...setup.roles.map((role) => [`${setup.mount}/creds/${role.name}`, 'read'] as const),
     ...LEASES,
   ]);
@@ -71,7 +80,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
 function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[] {
   return [
     [`${setup.mount}/creds/${role.name}`, 'read'],
-    // Where the database is; the connection's password is never given back.
+    // To read the database's address. Vault never returns the connection's password.
     [`${setup.mount}/roles/${role.name}`, 'read'],
     [`${setup.mount}/config/${setup.connection.name}`, 'read'],
     ...LEASES,
@@ -81,14 +90,14 @@ function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[]
 }
 
 const POLICY = 'sys/policies/acl/';
-/** The role that a policy of a setup is for. */
+/** Extracts the mount and the role from the text of a setup's policy. */
 const ROLE = /path "([a-z0-9_-]+)\/creds\/([a-z0-9_-]+)"/;
 
 /**
- * Policies are named after roles, and people have those names in their logins. Where another mount has a role of the same
- * name, this setup would take the rights of its logins away.
- * @param changes what the setup would write.
- * @throws QuorateError `preflight-failed`; as a request does.
+ * Checks that the setup would not overwrite another mount's policy. Policies are named after roles, and users' auth
+ * roles refer to those names. If another mount has a role of the same name, this setup would remove its users' access.
+ * @param changes the changes that the setup would write.
+ * @throws QuorateError `preflight-failed`, or a request's error.
  */
 export async function assertNoPolicyNameConflict(
   session: PeerSession,
@@ -113,7 +122,7 @@ export async function assertNoPolicyNameConflict(
   }
 }
 
-/** What may not be looked at may be there. */
+/** Reports whether a path exists. A path that the token may not read is assumed to exist. */
 async function isThere(session: PeerSession, path: string, signal: AbortSignal): Promise<boolean> {
   try {
     return (await session.read(path, { signal })) !== null;

@@ -42,8 +42,8 @@ export const databaseAuthRolesSchema = v.pipe(
 /** The name of an account, which is also typed at a prompt. */
 const account = v.pipe(v.string(), v.regex(/^[A-Za-z_][A-Za-z0-9_$-]{0,62}$/, 'letters, digits, _, $ and -'));
 /**
- * The name of a database or a group, which stands in quotes in SQL. The server's plugins split SQL at semicolons, and
- * replace what is in braces.
+ * A database or group name, which is quoted in SQL. Vault's plugins split SQL at semicolons, and substitute text in
+ * double braces.
  */
 const quotedName = v.pipe(
   v.string(),
@@ -53,14 +53,17 @@ const quotedName = v.pipe(
     "the server's database plugins cannot handle names with ; \\ {{ or }}",
   ),
 );
-/** What a database allows in the name of one: https://www.mongodb.com/docs/manual/reference/limits/#naming-restrictions */
+/**
+ * The characters that MongoDB allows in a database name:
+ * https://www.mongodb.com/docs/manual/reference/limits/#naming-restrictions
+ */
 const MONGODB_NAME = /^[^\s/."$]*$/;
 const isShort = (text: string): boolean => Buffer.byteLength(text) <= 63;
 const path = v.pipe(v.string(), v.minLength(1));
 const host = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._-]{1,253}$|^[0-9A-Fa-f:]{2,39}$/, 'a host name or IP address'));
 const ENGINES = ['postgresql', 'mariadb', 'mysql', 'redis', 'valkey', 'mongodb'] as const;
 
-/** Redis and Valkey, which have no tables, and databases without names. */
+/** Reports whether the engine is Redis or Valkey, which have keys instead of tables, and unnamed databases. */
 const hasKeys = ({ engine }: { readonly engine: (typeof ENGINES)[number] }): boolean =>
   engine === 'redis' || engine === 'valkey';
 
@@ -119,7 +122,7 @@ const connection = v.pipe(
   ),
 );
 
-/** Of keys or channels. What is not in it would end a rule. */
+/** Key or channel patterns. Whitespace or NUL would end an ACL rule. */
 const patterns = v.optional(
   v.pipe(v.array(v.pipe(v.string(), v.regex(/^[^\s\0]+$/, 'a pattern without spaces, such as app:*'))), v.minLength(1)),
 );
@@ -137,7 +140,7 @@ const role = v.pipe(
   v.check((one) => one.ttl <= one['max-ttl'], 'ttl is longer than max-ttl'),
 );
 
-/** What `quorate db setup` makes true on the server. */
+/** The schema of the setup file that `quorate db setup` applies. */
 export const databaseSetupSchema = v.pipe(
   v.strictObject({
     mount: v.optional(resourceNameSchema, 'database'),
@@ -154,7 +157,7 @@ export const databaseSetupSchema = v.pipe(
   v.check(
     ({ roles, login: logins }) =>
       logins.every((one) => one.roles.every((wanted) => roles.some(({ name: there }) => there === wanted))),
-    'an auth role under login names a database role that is not in this file',
+    'a login entry lists a database role that this file does not define',
   ),
   v.check(
     ({ connection: { engine }, roles }) => engine === 'postgresql' || roles.every(({ group }) => group === undefined),
@@ -179,19 +182,19 @@ export type DatabaseSetup = v.InferOutput<typeof databaseSetupSchema>;
 export type DatabaseSetupConnection = DatabaseSetup['connection'];
 export type DatabaseSetupRole = DatabaseSetup['roles'][number];
 
-/** A reviewed setup, with its files found and read. */
+/** A parsed setup file, with the files that it references resolved and read. */
 export interface LoadedDatabaseSetup {
   readonly setup: DatabaseSetup;
-  /** Absolute; read only when the connection is written. */
+  /** The absolute path of the password file, which is read only when the connection is written. */
   readonly passwordFile: string;
-  /** Absolute, and its text. */
+  /** The CA file's absolute path and contents. */
   readonly ca: { readonly file: string; readonly text: string } | undefined;
-  /** What its logins name. */
+  /** The PEM files that the auth roles reference. */
   readonly files: PemFileContents;
 }
 
 /**
- * Relative paths in it start from its own folder.
+ * Loads a setup file. Relative paths in it are resolved against its folder.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
 export async function loadDatabaseSetup(file: string): Promise<LoadedDatabaseSetup> {

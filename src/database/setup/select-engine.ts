@@ -21,7 +21,7 @@ const ENGINES: Readonly<Record<DatabaseSetupConnection['engine'], DatabaseSetupE
 
 export const getDatabaseSetupEngine = ({ engine }: DatabaseSetupConnection): DatabaseSetupEngine => ENGINES[engine];
 
-/** The setup's database as this machine logs in to it. `caFile` is absolute. */
+/** Returns the address at which this machine logs in to the setup's database. `caFile` is absolute. */
 export function buildDatabaseAddressFromSetup(
   { connection }: DatabaseSetup,
   caFile: string | undefined,
@@ -43,9 +43,9 @@ const HINTS: Readonly<Partial<Record<DatabaseSetupConnection['engine'], string>>
 };
 
 /**
- * Looks whether the server has the plugin for the setup's database, before anything is made for it. Who may not look finds
- * out when the connection is written.
- * @throws QuorateError `server-unsupported`, and as a request does.
+ * Checks that the server has the database's plugin, before any resource is created. If the token may not read the
+ * plugin catalogue, a missing plugin is reported when the connection is written.
+ * @throws QuorateError `server-unsupported`, or a request's error.
  */
 export async function assertDatabasePluginInstalled(
   session: PeerSession,

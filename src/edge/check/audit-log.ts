@@ -29,7 +29,7 @@ export async function checkAuditLogClientAddress(
   if (seen.size === 0) {
     return errorFinding(
       AUDIT_LOG_CHECK,
-      'has no entry for this check',
+      'has no entry for the test request that quorate just sent',
       "Pass the active node's current audit log to --audit-log.",
     );
   }

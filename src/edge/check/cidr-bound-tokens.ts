@@ -16,7 +16,7 @@ import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.t
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
 const BOUND_TOKEN_CHECK = { code: 'bound-token', subject: 'bound token' };
 
-/** An address that no machine has (RFC 5737). */
+/** A documentation address that no machine has (RFC 5737). */
 const FOREIGN_ADDRESS = '192.0.2.1';
 const TEST_TOKEN_TTL = '60s';
 /** The temporary quota admits the creation of the two bound tokens, and no third one. */
@@ -82,7 +82,8 @@ export async function checkCidrBoundTokens(
       ),
     );
   } finally {
-    // The token for another address cannot revoke itself. If this fails, both expire after a minute.
+    // Revoke by accessor, because the token bound to another address cannot revoke itself. If this fails, both expire
+    // after a minute.
     for (const { token, accessor } of tokens) {
       token.wipe();
       await send(...apiCall('tokenRevokeAccessor'), { accessor }).catch(() => undefined);
@@ -102,7 +103,8 @@ export async function checkCidrBoundTokens(
     }
   }
   if (!isRunningOnProxy(context)) return { findings };
-  // Here the servers see the same address whether or not the proxy passes on the client's.
+  // On a proxy, the servers see the same address whether or not HAProxy forwards the client's, so these results prove
+  // nothing.
   const isVacuous = ({ severity, code }: Finding): boolean =>
     severity === 'ok' && ['client-address', 'audit-log'].includes(code);
   return {
@@ -110,7 +112,7 @@ export async function checkCidrBoundTokens(
     untested: [
       {
         code: 'client-address',
-        text: "whether the servers see a client's address rather than the proxy's: this machine is a proxy",
+        text: "whether the servers see the client's address (on a proxy host, it is the same as the proxy's)",
         hint: 'Run quorate edge check also from a machine that is not a proxy.',
       },
     ],
@@ -153,7 +155,7 @@ async function checkAddresses(
       okFinding(CLIENT_ADDRESS_CHECK, `the servers see the client address ${ownAddress} through ${through}`),
     );
   }
-  // Each refusal is an audit entry, so one route of each kind is enough.
+  // Each rejection creates an audit entry, so test only one route of each kind.
   const samples = [false, true].flatMap(
     (terminatesTls) => routes.find((route) => route.reachesActive && route.terminatesTls === terminatesTls) ?? [],
   );
@@ -171,7 +173,10 @@ async function checkAddresses(
   ];
 }
 
-/** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
+/**
+ * Looks up a token through a route. Where HAProxy terminates TLS, the request spoofs the foreign address in
+ * X-Forwarded-For, which the servers must ignore.
+ */
 const lookUpToken = (
   { client, terminatesTls }: ReachableHaproxyFrontend,
   token: Secret,

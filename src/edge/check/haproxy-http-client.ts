@@ -20,7 +20,7 @@ interface Probe {
 }
 
 interface ProbeReply extends VaultResponse {
-  /** The peer whose listener answered; undefined for HAProxy's own reply, or a listener without the header. */
+  /** The peer whose listener responded. Undefined for HAProxy's own response, or a listener without the header. */
   readonly peer: string | undefined;
 }
 
@@ -31,8 +31,8 @@ export interface RespondingPeer {
 }
 
 /**
- * A connection to one frontend. Unlike a session it sends paths and headers exactly as given, returns HAProxy's
- * refusals as replies, and never retries or tries another peer.
+ * A connection to one frontend. Unlike a session, it sends paths and headers exactly as given, returns HAProxy's
+ * rejections as responses, and never retries or fails over.
  */
 export class HaproxyFrontendClient {
   readonly name: string;
@@ -49,7 +49,11 @@ export class HaproxyFrontendClient {
     this.#signal = signal;
   }
 
-  /** @returns the error if there was no reply. @throws QuorateError `cancelled`. */
+  /**
+   * Sends one request.
+   * @returns the response, or the error if there was none.
+   * @throws QuorateError `cancelled`.
+   */
   async send(path: string, { method = 'GET', headers, token, body }: Probe = {}): Promise<ProbeReply | QuorateError> {
     this.requests += 1;
     try {
@@ -76,7 +80,10 @@ export class HaproxyFrontendClient {
     }
   }
 
-  /** Asks `sys/leader`, which a standby answers without forwarding. @returns the reason if no server answered. */
+  /**
+   * Identifies the peer with `sys/leader`, which a standby answers without forwarding.
+   * @returns the peer, or the reason why no server responded.
+   */
   async identify(): Promise<RespondingPeer | string> {
     const reply = await this.send(readPath('leader'));
     if (reply instanceof QuorateError || reply.status !== 200) return describeHaproxyResponse(reply);
@@ -88,7 +95,7 @@ export class HaproxyFrontendClient {
     }
   }
 
-  /** The next request opens a new connection, for which HAProxy chooses a server again. */
+  /** Closes the connection. The next request opens a new one, for which HAProxy chooses a server again. */
   close(): void {
     this.#transport.close();
   }
@@ -108,10 +115,13 @@ export function describeHaproxyResponse(reply: VaultResponse | QuorateError): st
 export const hasHttpStatus = (reply: VaultResponse | QuorateError, status: number): boolean =>
   !(reply instanceof QuorateError) && reply.status === status;
 
-/** `sanitiseServerText` alone would strike out a long name that has digits. */
+/** Sanitises a peer name. `sanitiseServerText` alone would redact a long name that contains digits. */
 const cleanName = (text: string): string => (/^[\w.-]{1,64}$/.test(text) ? text : sanitiseServerText(text));
 
-/** Wipes the bytes: the reply to a token look-up contains the token. HAProxy's error pages are not JSON. */
+/**
+ * Parses a JSON body, or returns null for HAProxy's HTML error pages. Wipes the bytes, because a token lookup's
+ * response contains the token.
+ */
 function parseBody(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(bytes));

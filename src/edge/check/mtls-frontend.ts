@@ -22,16 +22,16 @@ const CLIENT_CERTIFICATE_CHECK = { code: 'client-certificate', subject: 'client 
 const CERTIFICATE_HEADER_CHECK = { code: 'certificate-header', subject: 'certificate header' };
 
 /**
- * Both servers answer this query with 400 before they handle or audit the request. A probe therefore causes no failed
- * login, and no entry that `quorate watch` or CrowdSec would count.
+ * OpenBao and Vault reject this query with 400 before they handle or audit the request. A probe therefore causes no
+ * failed login, and no audit entry that `quorate watch` or CrowdSec would count.
  */
 const INVALID_QUERY = '?list=quorate-edge-check';
 const PROBE_NAME = 'quorate-edge-check';
 const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 'sys/policies/acl/default'];
-/** Ways to leave an allowed prefix. */
+/** Paths that try to escape an allowed prefix. */
 const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
 
-/** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
+/** Checks the layer-7 frontend without a client certificate, and then with one if available. */
 export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: Peer): Promise<HaproxyRoutingReport> {
   const { edge, certificate, connect } = context;
   if (edge.clients === undefined) return { findings: [], routes: [] };
@@ -64,7 +64,7 @@ export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: 
   }
   const problem = await findRoutingProblem(context, () => client.identify());
   if (problem !== undefined) {
-    const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+    const hint = `If the other frontends work, check that clients.proxies-authority issued clients.proxy-certificate, and that clients.servers-authority issued the servers' certificates. ${HAPROXY_CONFIG_DRIFT_HINT}`;
     return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, problem, hint)], routes: [] };
   }
   const allowlist = buildAllowlist(edge);
@@ -82,7 +82,7 @@ export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: 
 
 const skipFrontend = (reason: string): UntestedProxyFeature => ({
   code: 'clients-frontend',
-  text: `requests through HAProxy's mTLS clients frontend, and its path allowlist and headers: ${reason}`,
+  text: `requests through HAProxy's mTLS frontend, including its path allowlist and headers: ${reason}`,
   hint: `Set ${getVaultEnvVariableName('CLIENT_CERT')} and ${getVaultEnvVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
 });
 
@@ -91,12 +91,12 @@ async function checkUntrustedClients(host: string, port: number): Promise<Findin
   const greeting = await probeTlsHandshake(host, port, { asks: true });
   if (greeting !== 'closes') {
     const text =
-      greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
+      greeting === 'greets' ? 'a client without a certificate is not refused' : `port ${port} is not responding`;
     return errorFinding(about, text, HAPROXY_CONFIG_DRIFT_HINT);
   }
   return (await probeTlsHandshake(host, port, { asks: true, identity: await createSelfSignedClientCertificate() })) ===
     'closes'
-    ? okFinding(about, "HAProxy's mTLS clients frontend refuses a client with no certificate or a self-signed one")
+    ? okFinding(about, "HAProxy's mTLS frontend refuses a client with no certificate or a self-signed one")
     : errorFinding(about, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
 }
 
@@ -113,7 +113,7 @@ async function checkAllowedPaths(
   const blocked: string[] = [];
   for (const pattern of patterns) {
     const reply = await client.send(`${samplePath(pattern)}${INVALID_QUERY}`);
-    // A 429 comes from a limit, and limits apply after the allowlist.
+    // A 429 counts as forwarded, because rate limits apply after the allowlist.
     const passed =
       !(reply instanceof QuorateError) &&
       reply.status < 500 &&
@@ -123,11 +123,11 @@ async function checkAllowedPaths(
   return blocked.length === 0
     ? okFinding(
         ALLOWED_PATHS_CHECK,
-        `HAProxy's mTLS clients frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
+        `HAProxy's mTLS frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
       )
     : errorFinding(
         ALLOWED_PATHS_CHECK,
-        `HAProxy's mTLS clients frontend does not forward ${blocked.join(', ')}`,
+        `HAProxy's mTLS frontend does not forward ${blocked.join(', ')}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }
@@ -137,7 +137,7 @@ async function checkRefusedPaths(
   { anyMethod, getOnly }: ProxyPathAllowlist,
   configured: readonly string[],
 ): Promise<Finding> {
-  // A deployed list that is one level wider than the configured one forwards these.
+  // Sibling paths, which a deployed allowlist one level wider than the configured one would forward.
   const neighbours = configured.map((path) => trimTrailingWildcard(path).replace(/[^/]*$/, PROBE_NAME));
   const unlisted = [...new Set([...UNLISTED_PATHS, ...neighbours])].filter(
     (path) => !matchesPathPatterns([...anyMethod, ...getOnly], path),
@@ -156,16 +156,19 @@ async function checkRefusedPaths(
   return passed.length === 0
     ? okFinding(
         REFUSED_PATHS_CHECK,
-        `HAProxy's mTLS clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
+        `HAProxy's mTLS frontend refuses all ${probes.length} test requests that are outside its allowlist or have an ambiguous path`,
       )
     : errorFinding(
         REFUSED_PATHS_CHECK,
-        `HAProxy's mTLS clients frontend does not refuse ${passed.join(', ')}`,
+        `HAProxy's mTLS frontend does not refuse ${passed.join(', ')}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }
 
-/** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
+/**
+ * Checks that a client cannot set Client-Cert. A server rejects a header that it cannot decode, so this request
+ * succeeds only if the header does not reach it.
+ */
 async function checkCertificateHeader(client: HaproxyFrontendClient): Promise<Finding> {
   const about = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });

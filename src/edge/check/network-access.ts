@@ -24,7 +24,13 @@ export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgePro
       findings: [
         warningFinding('servers', 'not tested: this machine is a proxy, which is allowed to reach the servers', hint),
       ],
-      untested: [{ code: 'servers', text: "the servers' firewall: this machine is a proxy", hint }],
+      untested: [
+        {
+          code: 'servers',
+          text: "the servers' firewall: this machine is a proxy, which the firewall must allow",
+          hint,
+        },
+      ],
     };
   }
   const findings: Finding[] = [];
@@ -47,7 +53,9 @@ export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgePro
   return { findings };
 }
 
-/** Checks that an address on the blocklist is refused. Only a proxy has the address that is always listed. */
+/**
+ * Checks that a blocklisted address is rejected. Only a proxy can send from the test address, which is always listed.
+ */
 export async function checkBlocklist(input: EdgeProxyCheckInput): Promise<EdgeProxyCheckReport> {
   const { edge, ownAddress, session } = input;
   if (!edge.refuses) return { findings: [] };
@@ -55,8 +63,8 @@ export async function checkBlocklist(input: EdgeProxyCheckInput): Promise<EdgePr
   if (!isRunningOnProxy(input) && !ownAddress.startsWith('127.')) {
     const hint = 'Run quorate edge check also on a proxy.';
     return {
-      findings: [warningFinding(about, 'the blocklist can be tested only on a proxy', hint)],
-      untested: [{ code: 'listed-address', text: 'the IP blocklist: this machine is not a proxy', hint }],
+      findings: [warningFinding(about, 'the blocklist can be tested only from a proxy host', hint)],
+      untested: [{ code: 'listed-address', text: 'the IP blocklist: it can be tested only from a proxy host', hint }],
     };
   }
   // The TCP frontends share one set of rules, and the clients frontend has another.

@@ -6,7 +6,7 @@ import type { HaproxyFrontendClient } from './haproxy-http-client.ts';
 
 /** The client certificate for the `clients` frontend. */
 export interface ClientCertificate extends Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
-  /** An administrator's login certificate may come from a CA that this frontend is right to refuse. */
+  /** Whether this is the administrator's login certificate, whose CA this frontend may rightly reject. */
   readonly isFromLogin: boolean;
 }
 
@@ -30,7 +30,7 @@ export interface EdgeProxyCheckContext extends EdgeProxyCheckInput {
   readonly connect: (settings: PeerSettings) => HaproxyFrontendClient;
 }
 
-/** A frontend through which a server answered. */
+/** A frontend through which a server responded. */
 export interface ReachableHaproxyFrontend {
   readonly client: HaproxyFrontendClient;
   readonly reachesActive: boolean;

@@ -101,7 +101,7 @@ function checkQuota(about: DiagnosticCheckId, expected: ResponseFields, actual: 
     return errorFinding(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
   if (['rate', 'interval'].every((key) => writtenFieldMatchesVault(key, expected[key], actual))) {
-    return okFinding(about, `${describe(actual)}, for each address in any network`);
+    return okFinding(about, `allows each client address ${describe(actual)}, in every network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;
   // A lower rate still protects the servers.

@@ -4,7 +4,7 @@ import type { Finding } from '../../core/diagnostic-finding.ts';
 export interface UntestedProxyFeature {
   readonly code: string;
   readonly text: string;
-  /** The way to test it, if the check can. */
+  /** How to test it, if this command can. */
   readonly hint?: string;
 }
 

@@ -16,7 +16,7 @@ interface CheckResult {
 }
 
 /**
- * Tests an edge from outside, as a client. A test that should have run and could not is a fault. A test that needs
+ * Tests an edge from outside, as a client. A test that should have run but could not is an error. A test that needs
  * another machine or more input, or that would disturb the cluster, is listed as untested.
  */
 export async function checkEdgeProxy(input: EdgeProxyCheckInput): Promise<CheckResult> {

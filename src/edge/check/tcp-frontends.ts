@@ -9,14 +9,14 @@ import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.t
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };
 
-/** A backend that also has standbys in rotation gives one of them to at least one of these requests. */
+/** Enough samples that, if a backend also has standbys in rotation, at least one request reaches a standby. */
 const MAX_ACTIVE_SAMPLES = 3;
 
 export interface HaproxyRoutingReport extends EdgeProxyCheckReport {
   readonly routes: readonly ReachableHaproxyFrontend[];
 }
 
-/** Checks that each peer's frontend reaches that peer, and passes the requests of ceremonies. */
+/** Checks that each peer's frontend reaches that peer, and forwards ceremony requests. */
 export async function checkPeerHaproxyFrontends(
   context: EdgeProxyCheckContext,
 ): Promise<HaproxyRoutingReport & { readonly active: Peer }> {
@@ -32,7 +32,7 @@ export async function checkPeerHaproxyFrontends(
       continue;
     }
     reached.push({ ...responder, expected: peer, client });
-    // A backend with a second server gives that one to the next connection.
+    // Reconnect: a backend with a second server routes the next connection to that server.
     client.close();
     const reply = await client.send(peer.unsealPath, { method: 'POST', body: '{}' });
     const other = [responder.peer, reply instanceof QuorateError ? undefined : reply.peer].find(
@@ -66,7 +66,7 @@ export async function checkPeerHaproxyFrontends(
   const unnamed = reached.filter(({ peer }) => peer === undefined).map(({ expected }) => expected.name);
   return {
     findings: [
-      // Scripts know these findings by their released codes.
+      // Scripts match these findings by their released codes.
       ...findings.map((finding) => ({ ...finding, code: 'door' })),
       ...checkOneActive(actives.map(({ expected }) => expected.name)).map((finding) => ({ ...finding, code: 'doors' })),
       await checkDrill(context),
@@ -77,7 +77,7 @@ export async function checkPeerHaproxyFrontends(
         : [
             {
               code: 'peer-identity',
-              text: `which peer responds at the HAProxy frontend of ${unnamed.join(', ')}: the listener does not identify its peer`,
+              text: `which peer the HAProxy frontend of ${unnamed.join(', ')} reaches: the server's listener does not send the X-Quorate-Peer header`,
               hint: 'Install the listener stanzas that quorate deploy haproxy generates.',
             },
           ],
@@ -88,7 +88,10 @@ export async function checkPeerHaproxyFrontends(
 
 const UNREACHED_HINT = `Run quorate status. ${HAPROXY_CONFIG_DRIFT_HINT}`;
 
-/** Without a share the server refuses the request in any state, and nothing changes. A proxy sends no error lines. */
+/**
+ * Reports whether a server, not the proxy, rejected the request. A server rejects a request without a share in any
+ * state, and changes nothing. A proxy's response has no error lines.
+ */
 const isServerRefusal = (reply: VaultResponse | QuorateError): boolean =>
   !(reply instanceof QuorateError) && reply.status >= 400 && reply.status !== 429 && reply.errors.length > 0;
 
@@ -96,17 +99,18 @@ function checkOneActive(names: readonly string[]): readonly Finding[] {
   if (names.length === 1) return [];
   if (names.length === 0)
     return [errorFinding('frontends', "no peer's HAProxy frontend reaches the active node", UNREACHED_HINT)];
-  const text = `the HAProxy frontends of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
+  const text = `the HAProxy frontends of ${names.join(' and ')} all reach the active node instead of one peer each: shares would go to the wrong peer`;
   return [errorFinding('frontends', text, HAPROXY_CONFIG_DRIFT_HINT)];
 }
 
 async function checkDrill({ session, send }: EdgeProxyCheckContext): Promise<Finding> {
   try {
     const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
-    if (isServerRefusal(reply)) return okFinding('drill', 'key share drill requests reach the server');
+    if (isServerRefusal(reply))
+      return okFinding('drill', 'the requests that submit shares in a drill reach the server');
     return errorFinding(
       'drill',
-      `a key share drill request does not reach the server: ${describeHaproxyResponse(reply)}`,
+      `the request that submits a share in a drill does not reach the server: ${describeHaproxyResponse(reply)}`,
       HAPROXY_CONFIG_DRIFT_HINT,
     );
   } catch (error) {
@@ -115,7 +119,10 @@ async function checkDrill({ session, send }: EdgeProxyCheckContext): Promise<Fin
   }
 }
 
-/** Checks that new connections to the leader frontend reach the active node. TLS ends there, with its certificate. */
+/**
+ * Checks that new connections to the leader frontend reach the active node. TLS terminates at that node, with its
+ * certificate.
+ */
 export async function checkActiveNodeHaproxyFrontend(
   context: EdgeProxyCheckContext,
   active: Peer,
@@ -153,7 +160,7 @@ export async function findRoutingProblem(
   return undefined;
 }
 
-/** Returns the host of the frontends that are not a single peer's. */
+/** Returns the host of the shared frontends (leader and clients). */
 export function findProxyHost({ listen, frontends }: EdgeProxyTopology, peer: Peer): string {
   const { host, port } = parseServerAddress(peer.address);
   // Where each peer's frontend has a separate address, the other frontends are not bound to it.

@@ -26,16 +26,22 @@ export function listUntestableProxyFeatures({
       hasClients,
       {
         code: 'request-limit',
-        text: "the request limits of HAProxy's mTLS clients frontend: a test would lock out this client",
+        text: "the request limits of HAProxy's mTLS frontend: a test would lock out this client",
       },
     ],
     [
       hasClients,
-      { code: 'certificate-login', text: "logins with the cert auth method through HAProxy's mTLS clients frontend" },
+      { code: 'certificate-login', text: "logins with the cert auth method through HAProxy's mTLS frontend" },
     ],
     [hasClients, { code: 'backend-tls', text: "whether HAProxy verifies the servers' certificates" }],
     [true, { code: 'listener-access', text: "whether the servers' listeners trust only the proxies" }],
-    [edge.refuses, { code: 'blocklist-content', text: "the blocklists' entries, and the exemption of your networks" }],
+    [
+      edge.refuses,
+      {
+        code: 'blocklist-content',
+        text: "the blocklists' entries, and whether your own networks are exempt from them",
+      },
+    ],
     [
       true,
       {

@@ -3,7 +3,7 @@ import { loadX509, ensureTrailingNewline, exportPrivateKeyPem, generateSerialNum
 import type { PemKeyPair } from '../connection-probes.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-/** In both directions, so that a proxy with another clock refuses it for its issuer alone. */
+/** Applies before and after now, so that a proxy with clock skew rejects the certificate only because of its issuer. */
 const VALIDITY_MS = 86_400_000;
 
 /** Creates a self-signed client certificate. No CA trusts it, so its key is not a secret. */

@@ -71,7 +71,7 @@ export const command = defineCommand({
       throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
     const certificate =
       edge.clients === undefined ? undefined : chooseCertificate(context.env, described, session.peer.settings);
-    // Not as a cluster's login, which sends more requests than are counted here.
+    // Use a single-peer session: a cluster session sends extra requests that would not be counted.
     const here = session.at(session.peer);
     const { findings, untested, requests } = await context.output
       .progress('checking the HAProxy edge', () =>
@@ -88,7 +88,10 @@ export const command = defineCommand({
   },
 });
 
-/** The variables come first, so that an administrator can log in with one certificate and test with a program's. */
+/**
+ * Chooses the client certificate. Environment variables take precedence, so that an administrator can log in with one
+ * certificate and test with a program's.
+ */
 function chooseCertificate(
   env: Environment,
   cluster: ClusterConfig,

@@ -33,7 +33,10 @@ const DEFAULT_RUNTIME_SOCKET = '/run/haproxy/admin.sock';
 const MAX_BLOCKLIST_BYTES = 64 << 20;
 const MAX_COUNTRY_DATABASE_BYTES = 256 << 20;
 
-/** `quorate edge refresh`: brings the lists of refused addresses to the proxy on this machine; 5 when one is not good. */
+/**
+ * `quorate edge refresh`: loads the blocklists into the HAProxy on this machine. Exits with 5 if a list is stale or
+ * invalid.
+ */
 export const command = defineCommand({
   options: {
     cluster: clusterOptions.cluster,
@@ -53,7 +56,7 @@ export const command = defineCommand({
     const sources = listBlocklistSources(config.edge[name]?.refuse, config.folder);
     if (sources.length === 0) {
       throw new QuorateError('usage', `quorate.yaml configures no blocklist for the edge proxy of ${name}`, {
-        hint: `Add lists or countries under edge: ${name}: refuse. See docs/edge.md.`,
+        hint: `Add lists or countries to edge.${name}.refuse in quorate.yaml. See docs/edge.md.`,
       });
     }
     const file = resolve(context.cwd, values.file ?? BLOCKLIST_MAP_FILE);

@@ -5,7 +5,7 @@ import { execOptions } from './options.ts';
 import { loadCredentialProviders } from './load-credential-providers.ts';
 import { parseExecOptions } from './parse-options.ts';
 
-/** `quorate exec --db ROLE --kv PATH -- CMD...`: credentials for a program, for as long as it runs. */
+/** `quorate exec --db ROLE --kv PATH -- CMD...`: provides credentials to a program for as long as it runs. */
 export const command = defineCommand({
   arguments: [{ name: 'CMD', variadic: true, description: 'the program and its arguments, after --' }],
   options: execOptions,

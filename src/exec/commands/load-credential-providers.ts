@@ -8,7 +8,10 @@ import type { ParsedExecOptions } from './parse-options.ts';
 
 type ProviderFactory = (run: ExecCredentialProviderContext) => CredentialProvider;
 
-/** Loads only the providers that are requested. Their order is that of the receipt. @throws QuorateError `usage`. */
+/**
+ * Loads only the requested providers, in the order of the receipt.
+ * @throws QuorateError `usage`.
+ */
 export async function loadCredentialProviders(
   context: CommandContext,
   spec: ParsedExecOptions,

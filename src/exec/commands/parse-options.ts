@@ -21,7 +21,7 @@ import type { CredentialReplacementPolicy } from '../../credentials/replaceable-
 import type { DatabaseCredentialOptions } from '../../database/cli/prepare-credential-provider.ts';
 import { execOptions, type ExecOptionValues } from './options.ts';
 
-/** The credentials that a command line asks for, checked before the login. */
+/** The credentials requested on the command line, validated before the login. */
 export interface ParsedExecOptions extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   readonly kv: KvSecretProviderSpec | undefined;
   readonly certificates: readonly SecretsEngineRoleRequest[];
@@ -93,7 +93,10 @@ export async function parseExecOptions(context: CommandContext, values: ExecOpti
   return spec;
 }
 
-/** A database's settings win over the options, which apply to every database. */
+/**
+ * Merges one database's settings with the command's options. The options apply to every database, and settings override
+ * them.
+ */
 function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionValues): DatabaseCredentialOptions {
   const settings: Record<string, string | readonly string[]> = {};
   for (const [name, given] of role.settings) {
@@ -159,7 +162,10 @@ interface Variables extends Pick<ParsedExecOptions, 'plain'>, Pick<KvSecretProvi
   readonly expand: <S extends SecretFieldSelector>(selector: S) => S;
 }
 
-/** Reads the environment and env files; a later file wins. @throws QuorateError `document-invalid`, `file-missing`. */
+/**
+ * Reads the environment and env files. A later file overrides an earlier one.
+ * @throws QuorateError `document-invalid`, `file-missing`.
+ */
 async function readVariables(context: CommandContext, files: readonly string[]): Promise<Variables> {
   const { warn } = context.output;
   const fromFiles = new Map<string, string>();
@@ -177,7 +183,7 @@ async function readVariables(context: CommandContext, files: readonly string[]):
     });
   const templates = new Map<string, EnvValueWithSecretReferences>();
   for (const [name, value] of all) {
-    // Only files have references within a text.
+    // References embedded in text are resolved only in env files.
     const template =
       fromFiles.has(name) || value.startsWith('kv://') ? parseEnvValueWithSecretReferences(name, value) : undefined;
     if (template !== undefined)

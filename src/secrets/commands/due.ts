@@ -9,7 +9,10 @@ import { sanitiseLogText } from '../../core/sanitise-log-text.ts';
 import { evaluateRotationDue, type SecretMetadata, type SecretRotationStatus } from '../rotation-schedule.ts';
 import { type SecretMetadataScan, scanSecretMetadata } from '../scan-metadata.ts';
 
-/** `quorate secrets due`: which secrets of KV stores are old, by their metadata alone; 5 where there is one. */
+/**
+ * `quorate secrets due`: lists the KV secrets that are due for rotation, reading only metadata. Exits with 5 if there
+ * are any.
+ */
 export const command = defineCommand({
   arguments: [
     {
@@ -41,7 +44,7 @@ export const command = defineCommand({
     const every = seconds('every', values.every);
     const within = seconds('within', values.within) ?? 0;
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    // Its own clock has dated the secrets; it tells whole seconds, and the last one may be over.
+    // Use the server's clock, which dated the secrets. It reports whole seconds, so round up.
     const { serverTime = Date.now() } = await session.peer.health({ signal: context.signal });
     const now = serverTime + 1000;
     const found = await context.output.progress('reading the metadata', (update) =>
@@ -82,7 +85,7 @@ interface EvaluatedSecret {
 }
 
 const ACTION_REQUIRED_STATES: ReadonlySet<SecretRotationStatus> = new Set(['due', 'soon', 'unclear']);
-/** So many paths are named on a screen; the result in JSON has them all. */
+/** The maximum number of unchecked paths to print. The JSON result lists them all. */
 const MAX_LISTED_PATHS = 20;
 
 function tableOf(

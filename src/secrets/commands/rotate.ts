@@ -14,10 +14,10 @@ import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts'
 import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
 import { assertRotationChangesSecret, parseSecretFields, storeSecretFields } from '../store-rotated-secret.ts';
 
-/** Servers take no larger value. */
+/** The servers accept no larger value. */
 const MAX_SECRET_BYTES = 1 << 20;
 
-/** `quorate secrets rotate PATH -- CMD...`: a program makes the new value, and quorate stores it. */
+/** `quorate secrets rotate PATH -- CMD...`: runs a program that generates a new secret value, and stores the value. */
 export const command = defineCommand({
   arguments: [
     { name: 'PATH', description: "the secret's path, as for bao kv get" },
@@ -88,7 +88,7 @@ interface RotatedSecret {
   readonly read: KvV2Entry;
 }
 
-/** Reads the secret, and checks that it can be written, before the hook creates a value. */
+/** Reads the secret, and checks that it can be written, before the rotation program creates a value. */
 async function openSecret(
   { session, current }: JobVaultLogin,
   path: string,
@@ -105,7 +105,7 @@ async function openSecret(
       hint: `The token needs: path "${data}" { capabilities = ["read", "update"] }`,
     });
   }
-  // This read precedes that of the hook's variables, so a write in between fails the check-and-set.
+  // This read precedes the read for the program's variables, so a write in between fails the check-and-set.
   const read = await readKvV2Entry(session, place, signal);
   if (read.data !== undefined) return { session, path, place, read };
   throw new QuorateError('server-error', `there is no secret at ${path}`, {
@@ -127,7 +127,11 @@ async function resolveKvLocation(asker: VaultRequester, path: string, signal: Ab
   );
 }
 
-/** @param undo takes back a value that is not stored, and describes the result. @returns the new version. */
+/**
+ * Stores the new fields.
+ * @param undo revokes a value that was not stored, and describes the result.
+ * @returns the new version.
+ */
 async function store(
   context: CommandContext,
   { session, path, place, read }: RotatedSecret,
@@ -149,7 +153,10 @@ async function store(
   }
 }
 
-/** @throws QuorateError `program-failed`. */
+/**
+ * Parses the rotation program's output.
+ * @throws QuorateError `program-failed`.
+ */
 function newFields(
   name: string,
   { status, signal }: ChildJobExit,
@@ -168,7 +175,10 @@ function newFields(
   });
 }
 
-/** @returns what became of a new value that is not stored. */
+/**
+ * Runs the `--undo` program, if any.
+ * @returns a hint that describes the state of the value that was not stored.
+ */
 async function runUndoProgram(
   context: CommandContext,
   undo: string | undefined,
@@ -181,7 +191,7 @@ async function runUndoProgram(
   const text = new Secret(printed);
   try {
     const input = { descriptor: 0, text };
-    // What it prints may be secret too.
+    // Discard its output, which may also be secret.
     const job = await context.startJob({ command: [undo], env, cwd: context.cwd, input, capture: 0 });
     const { status } = await job.ended;
     if (status === 0) return `${undo} revoked the new value. Run this command again.`;

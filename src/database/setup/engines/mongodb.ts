@@ -21,20 +21,26 @@ export const mongodbSetupEngine: DatabaseSetupEngine = {
   checkAccount,
 };
 
-/** MongoDB's own: https://www.mongodb.com/docs/manual/reference/built-in-roles/ */
+/** MongoDB's built-in roles: https://www.mongodb.com/docs/manual/reference/built-in-roles/ */
 const ROLES: Readonly<Record<DatabaseSetupRole['template'], readonly string[]>> = {
   'read-only': ['read'],
   'read-write': ['readWrite'],
   'migration': ['readWrite', 'dbAdmin'],
 };
 
-/** The plugin drops a user by itself, and MongoDB then takes all rights from its open sessions (Vault 1.14.0, MongoDB 8.0). */
+/**
+ * Returns a role's statements. Revocation needs none: the plugin drops the user, and MongoDB then removes all
+ * privileges from its open sessions (Vault 1.14.0, MongoDB 8.0).
+ */
 function statementsOf({ template }: DatabaseSetupRole, { database }: DatabaseSetupConnection): RoleSqlStatements {
   const roles = ROLES[template].map((role) => ({ role, db: database }));
   return { creation_statements: [JSON.stringify({ db: 'admin', roles })], revocation_statements: [] };
 }
 
-/** The path is the database of the account: the plugin changes its password there (Vault 1.14.0). */
+/**
+ * Returns the plugin's settings. The URL's path is the account's database, where the plugin changes its password (Vault
+ * 1.14.0).
+ */
 function connectionData(
   connection: DatabaseSetupConnection,
   ca: string | undefined,
@@ -55,7 +61,10 @@ function connectionData(
   };
 }
 
-/** `grantRole` is for roles of the one database: with that on `admin` the account could make itself anything. */
+/**
+ * Returns the commands that create the account. `grantRole` is limited to the application's database: on `admin`, it
+ * would let the account grant itself any role.
+ */
 function accountSql({ connection }: DatabaseSetup): string {
   const { admin, database } = connection;
   const role = {

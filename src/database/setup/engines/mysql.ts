@@ -35,7 +35,10 @@ const PRIVILEGES: Readonly<Record<DatabaseSetupRole['template'], readonly string
   ],
 };
 
-/** Neither has VALID UNTIL; MariaDB has a statement that ends an account's sessions. */
+/**
+ * Returns a role's statements. Neither MySQL nor MariaDB has VALID UNTIL. Only MariaDB can kill all of an account's
+ * sessions in one statement.
+ */
 function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: DatabaseSetupConnection): RoleSqlStatements {
   const user = "'{{name}}'@'%'";
   const rights = PRIVILEGES[role.template].join(', ');
@@ -53,9 +56,9 @@ function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: Databa
 }
 
 /**
- * MySQL ends sessions one by one, and outside of routines there is no loop: so many at a time. Where more are left, the
- * user stays locked, and the next try ends others. Accounts of earlier setups may end none, and drop the user all the
- * same. `@kill` is what ends the next one, or nothing.
+ * The number of sessions that one revocation attempt kills. MySQL kills them one by one, and has no loops outside
+ * routines. If more remain, the user stays locked and the next attempt continues. Accounts from earlier setups may not
+ * kill sessions, and drop the user anyway. `@kill` holds the statement that kills the next session, or a no-op.
  */
 const MAX_KILLS_PER_ATTEMPT = 16;
 const END_SESSIONS: readonly string[] = [
@@ -68,10 +71,10 @@ const END_SESSIONS: readonly string[] = [
 ];
 
 /**
- * Views, triggers, routines and events run with the rights of who made them, and fail once that user is gone: an
- * application can then no longer write to a table with such a trigger. MySQL refuses to drop the user, and the lease
- * would be stuck. So it stays while something names it, locked, which does not disturb what it made. The plugin splits
- * statements at semicolons, so there is no IF.
+ * Returns statements that drop the user unless it is a definer. Views, triggers, routines and events run with their
+ * definer's privileges and fail once it is dropped: an application could no longer write to a table with such a
+ * trigger. MySQL refuses the drop, which would leave the lease stuck. A definer therefore stays, locked, which does not
+ * affect its objects. The plugin splits statements at semicolons, so an IF block is not possible.
  */
 function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['engine']): readonly string[] {
   const uses = Object.entries(MYSQL_DEFINER_OBJECT_TABLES).map(
@@ -80,7 +83,7 @@ function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['en
   );
   const last = `IF(${uses.join(' OR ')}, 'DO 0', 'DROP USER IF EXISTS ''{{name}}''@''%''')`;
   return [
-    // No session has the number 0: that fails, and the server tries again.
+    // If sessions remain, KILL 0 fails because no session has that ID, and Vault retries.
     `SET @last = ${engine === 'mariadb' ? last : `IF(@kill <> 'DO 0', 'KILL 0', ${last})`};`,
     'PREPARE last FROM @last;',
     'EXECUTE last;',
@@ -88,18 +91,20 @@ function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['en
   ];
 }
 
-/** A database in a GRANT, where `_` and `%` stand for any characters, in the name of any database. */
+/** Quotes a database name for a GRANT, and escapes the wildcards `_` and `%` so that it matches no other database. */
 function onlyDatabase(name: string): string {
   return createIdentifierQuoter('mysql')(name.replaceAll(/[_%]/g, '\\$&'));
 }
 
-/** The plugin takes the text of an authority, and then wants no TLS mode in the address (OpenBao 2.7.2). */
+/**
+ * Returns the plugin's settings. If given a CA certificate, the plugin needs a URL without a TLS mode (OpenBao 2.7.2).
+ */
 function connectionData(
   connection: DatabaseSetupConnection,
   ca: string | undefined,
 ): Readonly<Record<string, unknown>> {
   const { database, tls } = connection;
-  // Go's driver decodes the name from 1.8 on, and before takes it as it stands: only what would end it is encoded.
+  // Go's driver decodes the name only since 1.8, so encode only the characters that would break parsing.
   const path = database.replaceAll(/[%/?]/g, encodeURIComponent);
   const address = `{{username}}:{{password}}@tcp(${formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.mysql)})/${path}`;
   const mode = { 'disable': 'false', 'require': 'skip-verify', 'verify-ca': 'true', 'verify-full': 'true' }[tls];
@@ -110,7 +115,7 @@ function connectionData(
   };
 }
 
-/** MySQL cuts names at 32 characters. */
+/** Returns a shorter template, because MySQL limits user names to 32 characters. */
 function usernameTemplate({ name }: DatabaseSetupConnection): string {
   return `{{printf "%s-%s-%s" "${name.slice(0, 9)}" (random 10 | lowercase) (unix_time)}}`;
 }
@@ -142,6 +147,6 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
   return [];
 }
 
-/** So it was with accounts that earlier versions described. */
+/** Applies to accounts created with the SQL from earlier quorate versions. */
 const SESSIONS_STAY =
   'Sessions stay open after their user is revoked: the account needs CONNECTION_ADMIN to terminate them. See --account-sql.';

@@ -28,17 +28,17 @@ export const postgresqlSetupEngine: DatabaseSetupEngine = {
   checkAccount,
 };
 
-/** The group whose rights a role takes part in; by default named after the database. */
+/** Returns the group that a role inherits its privileges from. By default it is named after the database. */
 function groupOf(role: DatabaseSetupRole, { database }: DatabaseSetupConnection): string {
   const suffix = { 'read-only': 'read', 'read-write': 'write', 'migration': 'owner' }[role.template];
   return role.group ?? `${database}_${suffix}`;
 }
 
 /**
- * Rights come from a group, so that the admin account needs none itself. VALID UNTIL ends the password even while the
- * server is sealed or the revocation fails. A migration acts as its group from the start, so that what it makes
- * belongs to the group and outlives it; what it made as itself is handed over when it goes, which takes membership in
- * both.
+ * Returns a role's statements. Privileges come from a group, so that the admin account needs none itself. VALID UNTIL
+ * expires the password even if Vault is sealed or the revocation fails. A migration user acts as its group from the
+ * start, so its objects belong to the group and outlive the user. Objects that it creates as itself are reassigned on
+ * revocation, which requires membership in both roles.
  */
 function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnection): RoleSqlStatements {
   const group = groupOf(role, connection);
@@ -54,15 +54,16 @@ function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnecti
 }
 
 /**
- * PostgreSQL keeps the sessions of a dropped role open (observed on 15), so they have to be ended, and nobody may log in
- * again meanwhile. The server runs it all in one transaction, and NOLOGIN counts for others once it is committed: hence
- * the COMMIT. It has to work again after any part of it was done: a statement that fails for a role that is gone would
- * keep the lease for ever.
+ * Returns the revocation statements. PostgreSQL keeps a dropped role's sessions open (observed on 15), so they must be
+ * terminated, and new logins blocked meanwhile. Vault runs all statements in one transaction, and NOLOGIN takes effect
+ * only once committed, hence the COMMIT. The statements must be repeatable after any partial run: one that fails for a
+ * missing role would keep the lease forever.
  *
- * A login that passed the check before that shows up in pg_stat_activity only when it is complete, which its client can
- * put off (`post_auth_delay`). Until then it is a process with a transaction, and acting as the role itself one can end
- * the role's own processes alone. It gets a moment to show up before that, since membership covers processes of the
- * group too, if that can log in. The plugins split what has no END at its semicolons (OpenBao 2.7.2, Vault 1.14.0).
+ * A login that authenticated before NOLOGIN appears in pg_stat_activity only once it completes, which its client can
+ * delay (`post_auth_delay`). Until then it is visible only as a process with a transaction. Such processes are
+ * terminated while acting as the role, which can terminate only its own. They first get a moment to appear, because
+ * membership also covers the group's processes if the group can log in. The plugins split a statement without END at
+ * its semicolons (OpenBao 2.7.2, Vault 1.14.0).
  */
 function revocation(heir: string): readonly string[] {
   return [
@@ -103,7 +104,9 @@ END $quorate$;`,
   ];
 }
 
-/** The plugin takes its authority from a file on the server, or the server's own (OpenBao 2.7.2). */
+/**
+ * Returns the plugin's settings. The plugin uses a CA file on the Vault server, or that machine's CAs (OpenBao 2.7.2).
+ */
 function connectionData(
   connection: DatabaseSetupConnection,
   ca: string | undefined,
@@ -111,14 +114,14 @@ function connectionData(
   const { database, tls } = connection;
   const authority = connection['ca-on-server'] === undefined ? '' : `&sslrootcert=${connection['ca-on-server']}`;
   const at = formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.postgresql);
-  // A $ stands for itself, so that connections that were made before are still as the setup wants them.
+  // Leave $ unencoded, so that existing connections still match the setup.
   const path = percentEncode(database).replaceAll('%24', '$');
   return {
     plugin_name: 'postgresql-database-plugin',
     connection_url: `postgresql://{{username}}:{{password}}@${at}/${path}?sslmode=${tls}${authority}`,
-    // The database then never sees a password in its statement log.
+    // Keeps passwords out of the database's statement log.
     password_authentication: 'scram-sha-256',
-    // OpenBao 2.7.2 only keeps this, for the programs of db exec; newer Vault verifies by it too.
+    // OpenBao 2.7.2 only stores this, and db exec reads it for its programs. Newer Vault versions also verify with it.
     ...omitUndefined({ tls_ca: ca }),
   };
 }
@@ -147,7 +150,7 @@ function accountSql({ connection, roles }: DatabaseSetup): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** The groups that own what migrations make. */
+/** Returns the groups that own the objects created by migrations. */
 const ownersOf = (roles: readonly DatabaseSetupRole[], connection: DatabaseSetupConnection): readonly string[] => [
   ...new Set(roles.filter(({ template }) => template === 'migration').map((role) => groupOf(role, connection))),
 ];
@@ -158,7 +161,10 @@ interface Granting {
   readonly owners: readonly string[];
 }
 
-/** A grant on all tables is for those that are there: those to come take the defaults of whoever makes them. */
+/**
+ * Returns example grants. A grant on all tables covers only existing ones: future tables get their creator's default
+ * privileges.
+ */
 function exampleGrants({ template }: DatabaseSetupRole, { group, database, owners }: Granting): string[] {
   const connect = `-- GRANT CONNECT ON DATABASE ${quote(database)} TO ${quote(group)}; GRANT USAGE ON SCHEMA public TO ${quote(group)};`;
   if (template === 'migration') return [`${connect} GRANT CREATE ON SCHEMA public TO ${quote(group)};`];
@@ -217,7 +223,7 @@ async function checkAccount(
         admin,
         `is not a member of ${group}, so cannot reassign objects that the group's members create`,
       );
-    // From PostgreSQL 16 on CREATEROLE alone does not let an account grant any role.
+    // Since PostgreSQL 16, CREATEROLE alone does not allow granting arbitrary roles.
     if (Number(own['version']) >= 160_000 && there['grants'] !== true) {
       throw unsuitableDatabaseAccountError(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
     }
@@ -227,7 +233,7 @@ async function checkAccount(
   return warnings;
 }
 
-/** Only an owner, or a member of it, may change a table. */
+/** Warns about tables that `owner` cannot alter. Only a table's owner, or a member of that role, may alter it. */
 async function othersTables(database: DatabaseSession, owner: string): Promise<readonly string[]> {
   const rows = await database.query(
     `SELECT c.oid::regclass::text AS name FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace

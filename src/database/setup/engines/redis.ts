@@ -14,16 +14,16 @@ export const redisSetupEngine: DatabaseSetupEngine = {
   protocol: 'redis',
   statementsOf,
   connectionData,
-  // The plugins name users after the login and the role, with the time at the end (OpenBao 2.7.2, Vault 1.14.0).
+  // The plugins build user names from the token's display name, the role and a timestamp (OpenBao 2.7.2, Vault 1.14.0).
   usernameTemplate: () => undefined,
   accountSql,
   checkAccount,
 };
 
 /**
- * Commands that show the names of keys to whoever may run them, whatever keys the user has: with `SCAN` one by one, with
- * `CLIENT TRACKING` each that is changed (observed on Redis 7.0 and Valkey 9.1). Names may be secrets, such as those of
- * sessions. So of this category a user with some keys gets only what is about one key.
+ * Rules that hide key names. Some commands reveal them regardless of the user's key patterns: `SCAN` lists them, and
+ * `CLIENT TRACKING` reports each changed key (observed on Redis 7.0 and Valkey 9.1). Names may be secrets, such as
+ * session IDs. A user limited to some keys therefore gets only the single-key commands of @keyspace.
  */
 const WITHOUT_NAMES = ['-@keyspace', '+exists', '+type', '+ttl', '+pttl', '-client|tracking'];
 const ABOUT_ONE_KEY = [
@@ -37,7 +37,7 @@ const ABOUT_ONE_KEY = [
   '+rename',
   '+renamenx',
 ];
-/** Scripts have their user's rights. Of their category the rest changes what others run. */
+/** Scripts run with their user's permissions. The other @scripting commands would affect other users' scripts. */
 const SCRIPTS = [
   '-@scripting',
   '+eval',
@@ -51,13 +51,13 @@ const SCRIPTS = [
 ];
 
 /**
- * The rules that follow name and password in `ACL SETUSER`, as JSON. The plugins drop a user by themselves, which ends
- * its sessions.
+ * Returns the rules that follow the name and password in `ACL SETUSER`, as JSON. Revocation needs no statement: the
+ * plugins delete the user, which closes its sessions.
  */
 function statementsOf({ template, keys = [], channels = [] }: DatabaseSetupRole): RoleSqlStatements {
   const writes = template === 'read-write';
   const rules = [
-    // Redis before 7 lets a new user into all channels.
+    // Before Redis 7, a new user has access to all channels.
     'resetchannels',
     ...keys.map((pattern) => `~${pattern}`),
     ...channels.map((pattern) => `&${pattern}`),
@@ -68,7 +68,7 @@ function statementsOf({ template, keys = [], channels = [] }: DatabaseSetupRole)
     ...(keys.includes('*') || !writes ? [] : ABOUT_ONE_KEY),
     ...(writes ? SCRIPTS : []),
     ...['-@admin', '-@dangerous'],
-    // Queues ask for the version when they start. It tells how the server does, and nothing of what is in it.
+    // Queue libraries read the version at startup. INFO shows the server's status, but none of its data.
     ...(writes ? ['+info'] : []),
   ];
   return { creation_statements: [JSON.stringify(rules)], revocation_statements: [] };
@@ -88,7 +88,7 @@ function connectionData(
   };
 }
 
-/** The last one for the plugins, which look whether their connection is open. */
+/** The account's permissions. The plugins use PING to check that their connection is open. */
 const RIGHTS = ['+acl|setuser', '+acl|deluser', '+acl|getuser', '+ping'];
 
 function accountSql({ connection }: DatabaseSetup): string {
@@ -115,7 +115,7 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
       throw error;
     }
   };
-  // Without rules it changes nothing, and that one is nobody's name.
+  // These probes change nothing: SETUSER has no rules, and the user to delete does not exist.
   if (!(await may('ACL SETUSER', admin)))
     throw unsuitableDatabaseAccountError(admin, 'may not create users (+acl|setuser)');
   if (!(await may('ACL DELUSER', 'quorate-nobody')))
@@ -130,7 +130,7 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
 }
 
 const NO_PASSWORD_WARNING =
-  'This database accepts logins as the user default without a password: credentials protect nothing until an administrator runs ACL SETUSER default off.';
+  'This database lets the user "default" log in without a password, so credentials protect nothing. Have an administrator run ACL SETUSER default off.';
 
 async function letsAnybodyIn(database: DatabaseSession): Promise<boolean> {
   const [row] = await database.query('ACL GETUSER', ['default']);
@@ -139,7 +139,7 @@ async function letsAnybodyIn(database: DatabaseSession): Promise<boolean> {
   return Array.isArray(flags) && flags.includes('on') && flags.includes('nopass');
 }
 
-/** Lines such as `user dba on #... ~* &* +@all`. */
+/** Reports whether ACL LIST shows another enabled administrator, in a line such as `user dba on #... ~* &* +@all`. */
 async function hasOtherAdministrator(database: DatabaseSession, admin: string): Promise<boolean> {
   const [row] = await database.query('ACL LIST');
   const users = Array.isArray(row?.['reply']) ? row['reply'].map((line) => String(line).split(' ')) : [];
