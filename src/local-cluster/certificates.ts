@@ -7,22 +7,22 @@ const LIFETIME_DAYS = 90;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
 export interface PeerCertificate {
-  /** PEM. */
+  /** The certificate in PEM format. */
   readonly certificate: string;
-  /** PKCS #8 as PEM; the caller wipes it. */
+  /** The private key as PKCS #8 PEM. The caller wipes it. */
   readonly key: Secret;
 }
 
 interface Certificates {
-  /** The CA's certificate, PEM. Its private key is gone when this exists. */
+  /** The CA certificate in PEM format. The CA's private key is not kept. */
   readonly ca: string;
   readonly peers: readonly PeerCertificate[];
 }
 
 /**
- * Makes a certificate authority for one temporary cluster and, signed by it, a server certificate for each of
- * `names`, good for 127.0.0.1 and localhost (ECDSA P-256, 90 days). The CA's private key is a WebCrypto key that
- * cannot be exported: it never leaves this function.
+ * Generates a CA for one temporary cluster, and issues a server certificate for each of `names`, valid for 127.0.0.1
+ * and localhost (ECDSA P-256, 90 days). The CA's private key is a non-exportable WebCrypto key that never leaves this
+ * function.
  */
 export async function generateClusterCertificates(names: readonly string[]): Promise<Certificates> {
   const x509 = await loadX509();

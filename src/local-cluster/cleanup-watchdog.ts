@@ -5,8 +5,8 @@ import type { Writable } from 'node:stream';
 import { QuorateError } from '../core/errors.ts';
 
 /**
- * Reads lines until its parent ends, in whatever way: then the other end of its input closes, also by SIGKILL.
- * What was announced last is then killed and removed. `quit` means that all is in order.
+ * The watchdog's script. It reads commands until its stdin closes, which happens however the parent exits, even on
+ * SIGKILL. It then kills the latest `pids` and removes every `home`. `quit` exits without cleaning up.
  */
 const SCRIPT = `
 signal=$1
@@ -28,8 +28,8 @@ exit 0
 `;
 
 /**
- * A small process that outlives this one by a moment, to end what this one started: servers by their process ids,
- * and GnuPG homes with the agents that run in them. It has a session of its own, so that Ctrl-C does not end it first.
+ * A helper process that briefly outlives this one to clean up after it: it kills servers by process id, and removes
+ * GnuPG homes and their agents. It runs in a separate session, so that Ctrl-C does not kill it first.
  */
 export class CleanupWatchdog {
   #process: ChildProcess;
@@ -41,8 +41,9 @@ export class CleanupWatchdog {
   }
 
   /**
-   * @param signal the signal for the guarded processes.
-   * @throws QuorateError `program-failed` when `/bin/sh` cannot be run.
+   * Starts a watchdog.
+   * @param signal the signal to send to the guarded processes.
+   * @throws QuorateError `program-failed` if `/bin/sh` cannot be run.
    */
   static async start(signal: NodeJS.Signals = 'SIGKILL'): Promise<CleanupWatchdog> {
     const child = spawn('/bin/sh', ['-c', SCRIPT, 'quorate-watchdog', signal.replace('SIG', '')], {
@@ -56,7 +57,7 @@ export class CleanupWatchdog {
     });
     child.unref();
     const input = child.stdin;
-    // A pipe is a socket to Node; it must not keep this process alive.
+    // Node represents the pipe as a socket, which must not keep this process alive.
     if (input instanceof Socket) input.unref();
     input.on('error', () => undefined);
     return new CleanupWatchdog(child, input);
@@ -66,12 +67,12 @@ export class CleanupWatchdog {
     return this.#process.pid;
   }
 
-  /** From now on exactly these processes are killed when this one ends. A negative id is a process group. */
+  /** Replaces the list of processes to kill when this one exits. A negative id is a process group. */
   async guard(pids: readonly number[]): Promise<void> {
     await this.#tell(`pids ${pids.join(' ')}`);
   }
 
-  /** From now on this GnuPG home too is removed, and its agent ended, when this process ends. */
+  /** Adds a GnuPG home to remove, along with its agent, when this process exits. */
   async guardHome(home: string): Promise<void> {
     if (/[\n\r]|^\s|\s$/.test(home))
       throw new QuorateError(
@@ -81,7 +82,7 @@ export class CleanupWatchdog {
     await this.#tell(`home ${home}`);
   }
 
-  /** Ends the watchdog and lets live what it guarded. */
+  /** Stops the watchdog, leaving the guarded processes and homes untouched. */
   async release(): Promise<void> {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) return;
     this.#process.ref();
@@ -90,7 +91,7 @@ export class CleanupWatchdog {
     await exited;
   }
 
-  /** Resolves when the kernel has the line: it is read even if this process dies right after. */
+  /** Sends a command. Resolves once the kernel has buffered it, so it is read even if this process dies immediately. */
   #tell(line: string): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#input.write(`${line}\n`, (error) => {

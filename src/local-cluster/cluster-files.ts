@@ -8,7 +8,7 @@ import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { generateClusterCertificates, type PeerCertificate } from './certificates.ts';
 import { reserveFreePorts } from './ports.ts';
 
-/** Files in the folder of a temporary cluster, which also has a folder for each peer. */
+/** Files in a temporary cluster's folder, next to one subfolder per peer. */
 export const CA_FILE = 'ca.pem';
 export const CLUSTER_CONFIG_FILE = 'quorate.yaml';
 
@@ -17,8 +17,8 @@ export function formatPeerAddress({ port }: PeerPorts): string {
 }
 
 /**
- * Makes `path`, or takes it when it is empty; its real path.
- * @throws QuorateError `file-exists` when something is in it, `file-invalid`.
+ * Creates `path`, or accepts it if it is empty, and returns its real path.
+ * @throws QuorateError `file-exists` if it is not empty, `file-invalid`.
  */
 export async function ensureEmptyFolder(path: string): Promise<string> {
   try {
@@ -34,7 +34,7 @@ export async function ensureEmptyFolder(path: string): Promise<string> {
   }
 }
 
-/** Writes certificates and makes the peers' folders: what does not depend on the ports. */
+/** Creates the peers' folders and certificates, which do not depend on the ports. */
 export async function createPeerFolders(folder: string, names: readonly string[]): Promise<void> {
   const certificates = await generateClusterCertificates(names);
   try {
@@ -56,7 +56,7 @@ async function writeCertificate(folder: string, { certificate, key }: PeerCertif
   await key.expose((bytes) => writeNewFile(join(folder, PEER_FILES.key), bytes));
 }
 
-/** Ports for the peers; those of `ports` are taken as they are. Throws as `reserveFreePorts`. */
+/** Allocates the peers' ports. API ports given in `ports` are used unchecked. Throws as `reserveFreePorts`. */
 export async function allocatePeerPorts(
   names: readonly string[],
   ports?: readonly number[],
@@ -69,7 +69,7 @@ export async function allocatePeerPorts(
   }));
 }
 
-/** Writes the servers' configurations, and a quorate.yaml that names the cluster. */
+/** Writes the servers' configuration files, and a quorate.yaml for the cluster. */
 export async function writeClusterConfigs(
   folder: string,
   places: readonly PeerPorts[],
@@ -87,10 +87,10 @@ export async function writeClusterConfigs(
   await replaceFile(join(folder, CLUSTER_CONFIG_FILE), text);
 }
 
-/** A `seal` stanza as rehearsals write it, which has no block in it. */
+/** Matches a `seal` stanza as rehearsals write it, without nested blocks. */
 export const SEAL_STANZA_PATTERN = /^seal "[^]*?^\}/gm;
 
-/** Puts these seal stanzas, and no others, into the configuration of the peer in `folder`. */
+/** Replaces all seal stanzas in the configuration of the peer in `folder`. */
 export async function replaceSealStanzas(folder: string, stanzas: string): Promise<void> {
   const file = join(folder, PEER_FILES.config);
   await replaceFile(
@@ -107,18 +107,18 @@ export interface PeerPorts {
 
 interface ServerConfigOptions {
   readonly flavour: ServerProduct;
-  /** An audit device from the start (OpenBao; HashiCorp Vault takes audit devices by API only). */
+  /** Declares an audit device in the configuration (OpenBao only; HashiCorp Vault enables them through the API). */
   readonly audit: boolean;
-  /** HCL put at the top level (`extra`, `seal`), and inside the listener stanza (`listener`). */
+  /** HCL to insert at the top level (`extra`, `seal`) and inside the listener stanza (`listener`). */
   readonly seal: string;
   readonly extra: string;
   readonly listener: string;
   readonly restores: boolean;
-  /** Those that look for the others by themselves until they have joined them. */
+  /** The names of the peers that get `retry_join` stanzas. */
   readonly joining: readonly string[];
 }
 
-/** Names of files in a peer's own folder, which is its server's working directory. */
+/** File names in a peer's folder, which is its server's working directory. */
 export const PEER_FILES = {
   config: 'server.hcl',
   certificate: 'tls.crt',
@@ -137,8 +137,8 @@ const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
 `;
 
 /**
- * The configuration of one peer. Paths are relative to the peer's folder, so that the audit stanza is the same text on
- * all peers: OpenBao's standbys refuse to serve when theirs differs from the active node's (observed on 2.7.2).
+ * Renders one peer's configuration. Paths are relative to the peer's folder, so that the audit stanza is identical on
+ * all peers: OpenBao's standbys refuse to serve if theirs differs from the active node's (observed on 2.7.2).
  */
 function serverConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
   const others = all.filter((peer) => peer.name !== own.name);

@@ -21,45 +21,45 @@ import { CleanupWatchdog } from './cleanup-watchdog.ts';
 const MAX_PORT_ATTEMPTS = 3;
 
 export interface ThrowawayClusterOptions {
-  /** Made when it is not there, else it must be empty: everything in it is the cluster's, and goes with it. */
+  /** Created if missing; otherwise it must be empty. All its content belongs to the cluster, and is deleted with it. */
   readonly folder: string;
-  /** The server's program, as `findServerBinary` of the programs finds it. */
+  /** The server binary, as returned by `findServerBinary`. */
   readonly binary: string;
   readonly flavour: ServerProduct;
   /** Default 3. */
   readonly peers?: number;
-  /** A file audit device in the configuration (OpenBao only; HashiCorp Vault takes them by API). Default true. */
+  /** Declares a file audit device in the configuration (OpenBao only; HashiCorp Vault needs the API). Default true. */
   readonly audit?: boolean;
-  /** The API ports, one a peer. Default: free ones. */
+  /** The API ports, one per peer. Default: free ports. */
   readonly ports?: readonly number[];
   /** HCL: a seal stanza, other top-level settings, and lines inside the listener stanza. */
   readonly seal?: string;
   readonly extra?: string;
   readonly listener?: string;
   /**
-   * Whether all peers but the first, which is to be initialised, look for the others by themselves, every 2 s, from their
-   * first start on. Default true. Where somebody has them join meanwhile, OpenBao now and then takes them for joining ever
-   * after, and never answers the next unseal.
+   * Whether all peers except the first, which is to be initialised, use `retry_join` (every 2 s) from their first
+   * start. Default true. If they are also joined explicitly, OpenBao occasionally treats them as joining forever, and
+   * never responds to the next unseal.
    */
   readonly joins?: boolean;
   /** Whether a snapshot will be restored into it. Peers then take up to 20 s longer to become voters. */
   readonly restores?: boolean;
-  /** Variables for the servers, besides PATH and HOME: they get no other. */
+  /** Environment variables for the servers. They get no others, except PATH and HOME. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Called with the folder once it is there: what has to lie in it before a server starts, and what follows from that. */
+  /** Called once the folder exists, to create files that the servers need at startup. Returns the resulting options. */
   readonly prepare?: (folder: string) => Promise<Pick<ThrowawayClusterOptions, 'seal' | 'environment'>>;
   readonly signal?: AbortSignal;
 }
 
 interface ThrowawayPeer {
-  /** `peer-1` and so on; the peer's Raft node id too. */
+  /** `peer-1` and so on. Also used as the Raft node id. */
   readonly name: string;
   readonly address: string;
   readonly port: number;
   readonly clusterPort: number;
-  /** Undefined while it is not running. */
+  /** Undefined while the peer is not running. */
   readonly pid: number | undefined;
-  /** The peer's own folder, and what is in it. */
+  /** The peer's folder. The paths below are inside it. */
   readonly folder: string;
   readonly dataFolder: string;
   readonly logFile: string;
@@ -69,9 +69,9 @@ interface ThrowawayPeer {
 }
 
 /**
- * Starts a cluster and waits until every peer listens; nothing is initialised. Peers join whichever is.
- * @throws QuorateError `file-exists` when the folder is not empty, `program-failed` with the end of a server's log,
- *   `cancelled`. Then no server is left, and a folder that was made here is gone.
+ * Starts an uninitialised cluster and waits until every peer listens. The peers join the one that gets initialised.
+ * @throws QuorateError `file-exists` if the folder is not empty, `program-failed` with the end of a server's log,
+ * `cancelled`. On failure no server keeps running, and the folder is removed if this call created it.
  */
 export async function startThrowawayCluster(given: ThrowawayClusterOptions): Promise<ThrowawayCluster> {
   const mayStay = existsSync(given.folder);
@@ -92,7 +92,7 @@ export async function startThrowawayCluster(given: ThrowawayClusterOptions): Pro
         listener: options.listener ?? '',
         restores: options.restores ?? false,
       };
-      // On one CPU, OpenBao can hang in its init while it looks for others (docs/server-behaviour.md, L7).
+      // On one CPU, OpenBao can hang in its init while `retry_join` is running (docs/server-behaviour.md, L7).
       await writeClusterConfigs(folder, places, {
         ...settings,
         joining: options.joins === false ? [] : names.slice(1),
@@ -100,13 +100,13 @@ export async function startThrowawayCluster(given: ThrowawayClusterOptions): Pro
       cluster = new ThrowawayCluster(folder, places, options, watchdog);
       try {
         await cluster.startAll();
-        // A peer that is wiped later has nobody to help it.
+        // Give every peer `retry_join`, so that one that is wiped later rejoins by itself.
         await writeClusterConfigs(folder, places, { ...settings, joining: names });
         return cluster;
       } catch (error) {
         await cluster.killAll('SIGKILL');
         if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !portTaken(error)) throw error;
-        // It would be blamed on the next try, which has other ports.
+        // Delete the logs, so that their errors are not attributed to the next attempt, which uses other ports.
         await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
       }
     }
@@ -118,14 +118,17 @@ export async function startThrowawayCluster(given: ThrowawayClusterOptions): Pro
   }
 }
 
-/** A real Raft cluster on 127.0.0.1. Peers are counted from 0. It ends when this process does, unless kept. */
+/**
+ * A real Raft cluster on 127.0.0.1. Peer indexes start at 0. It stops when this process exits, unless `keep` was
+ * called.
+ */
 export class ThrowawayCluster {
   readonly folder: string;
   readonly flavour: ServerProduct;
   readonly peers: readonly ThrowawayPeer[];
   readonly #processes: readonly ServerProcess[];
   readonly #signal: AbortSignal | undefined;
-  // A promise, so that peers that are started side by side share one.
+  // A promise, so that concurrently started peers share one watchdog.
   #watchdog: Promise<CleanupWatchdog> | undefined;
   #watchdogPid: number | undefined;
 
@@ -159,18 +162,18 @@ export class ThrowawayCluster {
     return join(this.folder, CA_FILE);
   }
 
-  /** A quorate.yaml with this cluster under the name `rehearsal`. */
+  /** Path of a quorate.yaml that defines this cluster as `rehearsal`. */
   get configFile(): string {
     return join(this.folder, CLUSTER_CONFIG_FILE);
   }
 
-  /** The process that ends the servers when this one dies. */
+  /** Process id of the watchdog that kills the servers when this process dies. */
   get watchdogPid(): number | undefined {
     return this.#watchdogPid;
   }
 
   async startAll(): Promise<void> {
-    // One after the other, so that the watchdog always knows exactly those that run; this takes milliseconds.
+    // Spawn sequentially, so that the watchdog's process list is always exact. This takes milliseconds.
     for (const process of this.#processes) await this.#spawn(process);
     await Promise.all(this.#processes.map((process) => process.listening(this.#signal)));
   }
@@ -182,19 +185,19 @@ export class ThrowawayCluster {
     await process.listening(this.#signal);
   }
 
-  /** Sends a signal, and waits for the end where the signal means one. */
+  /** Sends a signal to a peer, and waits for it to exit if the signal is a terminating one. */
   async kill(index: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.#process(index).kill(signal);
     await this.#guard();
   }
 
-  /** SIGTERM, then `start`. */
+  /** Stops a peer with SIGTERM and starts it again. */
   async restart(index: number): Promise<void> {
     await this.kill(index, 'SIGTERM');
     await this.start(index);
   }
 
-  /** Deletes a stopped peer's data, so that it starts as if it were new. */
+  /** Deletes a stopped peer's data, so that it starts uninitialised. */
   async wipe(index: number): Promise<void> {
     const { running, place } = this.#process(index);
     if (running) throw new QuorateError('bug', `${place.name} must be stopped before its data is deleted`);
@@ -207,28 +210,28 @@ export class ThrowawayCluster {
     await Promise.all(this.#processes.map((process) => process.kill(signal)));
   }
 
-  /** Ends all peers and leaves the folder. `start` works afterwards. */
+  /** Stops all peers and keeps the folder. `start` still works afterwards. */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.killAll(signal);
     await this.releaseWatchdog();
   }
 
-  /** Stops all peers and deletes their data; their logs stay. */
+  /** Stops all peers and deletes their data, but keeps their logs. */
   async discard(): Promise<void> {
     await this.stop();
     await Promise.all(this.peers.map(({ dataFolder }) => rm(dataFolder, { recursive: true, force: true })));
   }
 
-  /** Ends all peers and deletes the folder. */
+  /** Stops all peers and deletes the folder. */
   async remove(): Promise<void> {
     await this.stop();
     await rm(this.folder, { recursive: true, force: true });
   }
 
   /**
-   * Lets the servers live when this process ends, until `stopRunningRehearsal`. `gnupgHomes` are removed then too.
-   * `beside` is a cluster in a subfolder, such as a key service, that lives and ends with this one.
-   * Returns the file that says what runs.
+   * Keeps the servers running after this process exits, until `stopRunningRehearsal`, which also removes `gnupgHomes`.
+   * `beside` is a cluster in a subfolder, such as a key service, that is kept and stopped with this one.
+   * @returns the path of the state file.
    */
   async keep(
     options: { readonly gnupgHomes?: readonly string[]; readonly beside?: ThrowawayCluster } = {},

@@ -1,10 +1,13 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer, PeerSession } from '../vault/cluster/peer.ts';
 
-/** How long a temporary server of one peer may take to serve after it was unsealed. Milliseconds. */
+/** Time that a single temporary server may take to become active after it was unsealed. */
 const READY_TIMEOUT_MS = 60_000;
 
-/** Initialises and unseals a temporary server of one peer. @returns a session with its root token, which nobody else has. */
+/**
+ * Initialises and unseals a single temporary server.
+ * @returns a session with the only copy of its root token.
+ */
 export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): Promise<PeerSession> {
   const made = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
   try {

@@ -4,17 +4,17 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { QuorateError } from '../core/errors.ts';
 
-// Below the range from which Linux takes ports for outgoing connections (32768 up), so that a port that is free
-// while its server restarts is not taken by a client in between.
+// Below Linux's ephemeral port range (32768 and up), so that no outgoing connection takes a port while its server
+// restarts.
 const [LOWEST, HIGHEST] = [20_000, 32_000];
 const MAX_PORT_ATTEMPTS = 500;
 
 const reservations: Socket[] = [];
 
 /**
- * Reserves `count` TCP ports that are free on 127.0.0.1. All are even: a server whose configuration names no
- * `cluster_address` for a listener takes the next port for it. Programs other than quorate can still take them.
- * @throws QuorateError `program-failed` when there seem to be none.
+ * Reserves `count` free TCP ports on 127.0.0.1. All are even, because a listener without a `cluster_address` uses the
+ * next port for it. Programs other than quorate can still take them.
+ * @throws QuorateError `program-failed` if not enough free ports are found.
  */
 export async function reserveFreePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
@@ -27,10 +27,10 @@ export async function reserveFreePorts(count: number): Promise<readonly number[]
 }
 
 /**
- * Keeps `reserveFreePorts` of every process away from a port, until this process exits. A server binds its cluster port only
- * when it is unsealed, and frees all its ports during a restart, so a free TCP port may well be in use. The UDP port of
- * the same number serves as the lock.
- * @returns false if the port is reserved already.
+ * Reserves a port against `reserveFreePorts` in any process, until this process exits. A server binds its cluster port
+ * only once it is unsealed, and frees all its ports during a restart, so an unbound TCP port may still be in use. The
+ * UDP port of the same number serves as the lock.
+ * @returns false if the port is already reserved.
  */
 async function reservePort(port: number): Promise<boolean> {
   const socket = createSocket('udp4').unref();
@@ -44,7 +44,7 @@ async function reservePort(port: number): Promise<boolean> {
   return true;
 }
 
-/** For a process that starts many clusters, once its servers have stopped. */
+/** Releases all reserved ports. For a process that starts many clusters; call it once their servers have stopped. */
 export async function releasePorts(): Promise<void> {
   await Promise.all(reservations.splice(0).map((socket) => once(socket.close(), 'close')));
 }

@@ -8,11 +8,11 @@ import { readTextFile } from '../core/files/files.ts';
 import { PEER_FILES } from './cluster-files.ts';
 import { pollUntil } from '../core/retry.ts';
 
-// Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
-// Should this process die before that, `read` ends and the server never starts.
+// Waits for a line before it execs the server, so that the watchdog first learns the process id, which exec preserves.
+// If this process dies before that, `read` fails and the server never starts.
 export const WAIT_THEN_EXEC_SHELL_SCRIPT = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
 const POLL_INTERVAL_MS = 40;
-/** One that cannot start ends; a busy machine takes long. */
+/** Long enough for a busy machine. A server that cannot start exits, which is detected earlier. */
 const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 15_000;
 const MAX_QUOTED_LOG_LINES = 6;
@@ -26,7 +26,7 @@ interface ServerPlace {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Additions to one start of a server. */
+/** Extra arguments and environment variables for one start of a server. */
 export interface ServerLaunchOptions {
   readonly args?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
@@ -49,8 +49,8 @@ export class ServerProcess {
   }
 
   /**
-   * Starts the server; `guarded` is awaited with its process id known and before its program runs.
-   * @throws QuorateError `program-failed` when no process can be made.
+   * Starts the server. `guarded` is awaited once the process id is known, before the server binary runs.
+   * @throws QuorateError `program-failed` if the process cannot be created.
    */
   async spawn(guarded: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
     if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
@@ -70,7 +70,7 @@ export class ServerProcess {
         ],
         {
           cwd: folder,
-          // Nothing of ours is passed on: BAO_* and VAULT_* variables change what a server does.
+          // Do not inherit the environment: BAO_* and VAULT_* variables change a server's behaviour.
           env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin', HOME: folder, ...environment, ...launch.environment },
           detached: true,
           stdio: ['pipe', log.fd, log.fd],
@@ -84,8 +84,8 @@ export class ServerProcess {
   }
 
   /**
-   * Waits until the server answers on its port with a certificate of its own CA.
-   * @throws QuorateError `program-failed` with the end of its log when it exited or takes over 2 minutes; `cancelled`.
+   * Waits until the server accepts TLS connections with a certificate from the cluster's CA.
+   * @throws QuorateError `program-failed` with the end of its log if it exits or takes over 2 minutes; `cancelled`.
    */
   async listening(signal?: AbortSignal): Promise<void> {
     const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
@@ -99,8 +99,8 @@ export class ServerProcess {
   }
 
   /**
-   * Sends `signal`. For those that end a process this resolves once it has ended; a server that does not end
-   * within 15 s is killed. Does nothing when it is not running.
+   * Sends `signal`. For a terminating signal, waits for the exit, and kills the server if that takes over 15 s. Does
+   * nothing if the server is not running.
    */
   async kill(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child;
@@ -153,16 +153,18 @@ export async function describeServerFailure(message: string, logFile: string): P
 }
 
 async function lastLines(file: string): Promise<readonly string[]> {
-  // readText would refuse the log of a server that is still writing.
+  // `readTextFile` would reject the log of a server that is still writing.
   const text = await readFile(file, 'utf8').catch(() => '');
   const lines = text.split('\n').filter((line) => line.trim() !== '');
-  // A server's log must not steer the terminal.
+  // Replace control characters, so that a server's log cannot control the terminal.
   return lines
     .slice(-MAX_QUOTED_LOG_LINES)
     .map((line) => line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ').slice(0, 300));
 }
 
-/** Whether a TLS handshake with 127.0.0.1:port succeeds: the server's accept loop is running, and it is ours. */
+/**
+ * Reports whether a TLS handshake with 127.0.0.1:port succeeds, which shows that this cluster's server is listening.
+ */
 function answers(port: number, secureContext: SecureContext): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port, secureContext, timeout: 2_000 });

@@ -11,12 +11,12 @@ import { CleanupWatchdog } from './cleanup-watchdog.ts';
 
 const KEYGEN_TIMEOUT_MS = 60_000;
 
-/** A made-up person with real keys, which have no passphrase: for rehearsals and tests only. */
+/** A simulated person with real keys that have no passphrase. For rehearsals and tests only. */
 export interface SimulatedCustodian {
   readonly name: string;
-  /** The person's own folder: the files named below are in it. */
+  /** The person's folder, which contains the files below. */
   readonly folder: string;
-  /** Holds the OpenPGP secret key; name it in GNUPGHOME. */
+  /** The GNUPGHOME that holds the OpenPGP secret key. */
   readonly gnupgHome: string;
   /** The OpenPGP public key, armoured. */
   readonly pgpFile: string;
@@ -37,16 +37,16 @@ export function getSimulatedCustodian(people: readonly SimulatedCustodian[], nam
 export interface SimulatedCustodians {
   readonly people: readonly SimulatedCustodian[];
   readonly gnupgHomes: readonly string[];
-  /** Ends their gpg-agents and deletes their GnuPG homes. Call it even when this process is about to end. */
+  /** Stops the gpg-agents and deletes the GnuPG homes. Call it even if this process is about to exit. */
   readonly cleanUp: () => Promise<void>;
-  /** Ends their gpg-agents, and leaves the homes that are in the folder: their owners can still decrypt. */
+  /** Stops the gpg-agents, but keeps the homes that are inside the folder, so that their owners can still decrypt. */
   readonly leave: () => Promise<void>;
-  /** Lets the homes live when this process ends; `ThrowawayCluster.keep` must know them then. */
+  /** Keeps the homes after this process exits. They must then be passed to `ThrowawayCluster.keep`. */
   readonly keep: () => Promise<void>;
 }
 
 interface CustodiansOptions {
-  /** Made when it is not there; each person gets a folder in it. */
+  /** Created if missing. Each person gets a subfolder. */
   readonly folder: string;
   /** Letters, digits, dots and dashes. */
   readonly names: readonly string[];
@@ -55,9 +55,9 @@ interface CustodiansOptions {
 }
 
 /**
- * Makes people with an OpenPGP key (Ed25519 and Curve25519, never expiring) and an SSH key (Ed25519) each. Should this
- * process die, their agents and GnuPG homes go too.
- * @throws QuorateError `program-missing` (gpg, ssh-keygen), `program-failed`, `cancelled`; nothing runs on then.
+ * Creates simulated people, each with an OpenPGP key (Ed25519 and Curve25519, no expiry) and an SSH key (Ed25519). If
+ * this process dies, their agents are stopped and their GnuPG homes removed.
+ * @throws QuorateError `program-missing` (gpg, ssh-keygen), `program-failed`, `cancelled`; no process is left running.
  */
 export async function createSimulatedCustodians(options: CustodiansOptions): Promise<SimulatedCustodians> {
   const watchdog = await CleanupWatchdog.start();
@@ -122,7 +122,10 @@ async function makeKeys(
   return { name, folder, gnupgHome, pgpFile, fingerprint, sshKeyFile, sshPublicFile, sshFingerprint };
 }
 
-/** GnuPG's unattended key generation (doc/DETAILS of GnuPG 2.2): a signing key and a subkey for encryption. */
+/**
+ * Returns the parameters for unattended key generation (doc/DETAILS of GnuPG 2.2): a signing key and an encryption
+ * subkey.
+ */
 function keyParameters(name: string): string {
   return [
     'Key-Type: eddsa',
@@ -140,7 +143,7 @@ function keyParameters(name: string): string {
   ].join('\n');
 }
 
-/** OpenSSH's fingerprint: SHA-256 over the key's blob, base64 without padding. */
+/** Computes OpenSSH's fingerprint: the SHA-256 of the key blob, in base64 without padding. */
 function fingerprintOf(publicKey: string): string {
   const blob = Buffer.from(publicKey.split(' ')[1] ?? '', 'base64');
   return `SHA256:${createHash('sha256').update(blob).digest('base64').replaceAll('=', '')}`;
@@ -150,10 +153,10 @@ const PREFIX = 'quorate-gpg-';
 
 /** GnuPG uses one byte less than the system allows. */
 const MAX_GNUPG_SOCKET_BYTES = MAX_SOCKET_PATH_BYTES - 1;
-/** The longest name that gpg-agent puts in a home. */
+/** The longest socket name that gpg-agent creates in a home. */
 const LONGEST_SOCKET = '/S.gpg-agent.browser';
 
-/** Makes `folder`/gnupg, or a folder with a short path in the system's temporary one when that path is too long. */
+/** Creates `folder`/gnupg, or a home in the system's temporary folder if that path is too long for a socket. */
 async function makeHome(folder: string): Promise<string> {
   const home = join(folder, 'gnupg');
   if (Buffer.byteLength(home + LONGEST_SOCKET) > MAX_GNUPG_SOCKET_BYTES) return mkdtemp(join(tmpdir(), PREFIX));
@@ -161,7 +164,7 @@ async function makeHome(folder: string): Promise<string> {
   return home;
 }
 
-/** Whether `home` is in `folder`, or has the name of those that `makeHome` puts elsewhere. */
+/** Reports whether `home` is inside `folder`, or is named like the temporary homes that `makeHome` creates. */
 export function isRehearsalGnupgHome(home: string, folder: string): boolean {
   return home.startsWith(`${folder}/`) || basename(home).startsWith(PREFIX);
 }
@@ -178,6 +181,6 @@ async function endAgents(home: string, run: SubprocessRunner): Promise<void> {
     statuses: 'any',
     timeout: 10_000,
   });
-  // Without gpgconf no agent was started; and an agent ends by itself when its home is gone.
+  // Without gpgconf, no agent was started. An agent also exits by itself once its home is removed.
   await ended.catch(() => undefined);
 }

@@ -9,7 +9,7 @@ import type { SubprocessRunner } from '../core/programs/run.ts';
 import { isRehearsalGnupgHome, removeGnupgHome } from './simulated-custodians.ts';
 import { pollUntil } from '../core/retry.ts';
 
-/** The file in a kept cluster's folder that says what still runs. */
+/** The state file in a kept cluster's folder, which lists the running servers. */
 const KEPT_FILE = 'cluster.json';
 
 const POLL_INTERVAL_MS = 50;
@@ -31,7 +31,7 @@ const schema = v.strictObject({
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
   folders: v.optional(v.array(v.string())),
-  /** The rehearsal's own files, relative to the folder, but for those of the servers and the GnuPG homes. */
+  /** The files that the rehearsal created, relative to the folder, except those of the servers and the GnuPG homes. */
   made: v.optional(v.array(v.string()), []),
 });
 
@@ -56,7 +56,7 @@ export function buildArgumentIdentifyingPostgresProcess(folder: string): string 
   return `--quorate.rehearsal=${folder}`;
 }
 
-/** Writes what a kept cluster consists of, with all that now lies in its folder; returns the file's path. */
+/** Writes a kept cluster's state file, including a list of the files now in its folder. Returns the file's path. */
 export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
   const { folder } = cluster;
   const file = join(folder, KEPT_FILE);
@@ -65,13 +65,13 @@ export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>
   return file;
 }
 
-/** Folders in which everything belongs to the cluster, whenever it was written. */
+/** Returns the folders whose entire content belongs to the cluster, whenever it was written. */
 function ownFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
   const servers = [...peers.map(({ config }) => dirname(config)), ...(postgres === undefined ? [] : [postgres])];
   return new Set([...servers, ...gnupgHomes, ...folders]);
 }
 
-/** Every file and link below `folder`, but for those in the folders `without`. */
+/** Lists every file and link under `folder`, skipping the folders in `without`. */
 async function filesBelow(folder: string, without: ReadonlySet<string>): Promise<readonly string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
   const found = entries.map(async (entry) => {
@@ -85,18 +85,18 @@ async function filesBelow(folder: string, without: ReadonlySet<string>): Promise
 interface Stopped {
   /** The names of the servers that were running. */
   readonly stopped: readonly string[];
-  /** Files that the rehearsal did not make, relative to the folder; they are still there. */
+  /** Files that the rehearsal did not create, relative to the folder. They are not deleted. */
   readonly left: readonly string[];
 }
 
 /**
- * Ends a cluster that was kept in `folder`, with the GnuPG homes of its custodians, and deletes what the rehearsal made
- * there: the whole folder where nothing else is in it and nobody stands in it.
- * A process is ended only when it runs with this cluster's own configuration file, in its own folder: a
- * process id that by now belongs to somebody else is left alone.
- * @param standing the folder that the caller's shell is in, which stays.
- * @throws QuorateError `file-missing` or `file-invalid` when no cluster was kept there, or when it was moved;
- *   `program-failed` when a server does not end, or processes cannot be listed. Then nothing is deleted.
+ * Stops the cluster kept in `folder`, and deletes its custodians' GnuPG homes and the files that the rehearsal created.
+ * The folder itself is removed if it is then empty and does not contain `standing`.
+ * A process is stopped only if it runs with this cluster's configuration file and working directory, so a reused
+ * process id is safe.
+ * @param standing the working directory of the caller's shell, which is kept.
+ * @throws QuorateError `file-missing` or `file-invalid` if no cluster was kept there, or it was moved; `program-failed`
+ * if a server does not exit, or processes cannot be listed. Nothing is deleted in these cases.
  */
 export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<Stopped> {
   const place = await realpath(folder).catch((error: unknown) => {
@@ -119,7 +119,7 @@ export async function stopRunningRehearsal(folder: string, run: SubprocessRunner
   return { stopped, left: names.filter((name) => !made.has(name)).sort() };
 }
 
-/** Deletes files of `folder`, and then each folder that is empty and in which nobody stands, itself too. */
+/** Deletes the named files, then every empty folder including `folder` itself, except `standing` and its parents. */
 export async function removeFilesAndEmptyFolders(
   folder: string,
   names: readonly string[],
@@ -133,7 +133,7 @@ async function removeEmpty(folder: string, standing = ''): Promise<void> {
   for (const entry of await readdir(folder, { withFileTypes: true })) {
     if (entry.isDirectory()) await removeEmpty(join(folder, entry.name), standing);
   }
-  // One with something in it stays.
+  // `rmdir` fails on a non-empty folder, which is kept.
   if (!`${standing}/`.startsWith(`${folder}/`)) await rmdir(folder).catch(() => undefined);
 }
 
@@ -196,6 +196,6 @@ function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // It ended by itself, or is not ours: the caller looks again.
+    // The process has already exited, or belongs to another user. The caller checks again.
   }
 }

@@ -1,20 +1,20 @@
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 
-/** The version of what `quorate separation export` writes. See docs/format-separation.md. */
+/** The format version that `quorate separation export` writes. See docs/format-separation.md. */
 export const CLUSTER_POLICY_EXPORT_FORMAT = 'quorate-separation/2';
-/** The first version, which does not say who signs what logins trust. It is still read. */
+/** The first format version, which lacks the trusted CAs and JWT issuers. It can still be read. */
 const LEGACY_EXPORT_FORMAT = 'quorate-separation/1';
-/** What its SSH signature is for: one that was made for a record or a roster is void here. */
+/** SSH signature namespace for exports, so that a signature of a record or a roster is not valid for one. */
 export const POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE = 'quorate-separation';
-/** Bytes. A cluster with 5,000 entities comes to about 4 MiB. */
+/** A cluster with 5,000 entities needs about 4 MiB. */
 export const MAX_POLICY_EXPORT_BYTES = 256 << 20;
 
 const text = v.pipe(v.string(), v.maxLength(4096));
 const texts = v.array(text);
 const pairs = v.record(text, text);
 const count = v.pipe(v.number(), v.integer(), v.minValue(0));
-/** From the root on: empty for the root, else `team/a/`. */
+/** A full namespace path, such as `team/a/`; empty for the root. */
 const namespacePath = v.pipe(v.string(), v.regex(/^(?:[^/\s]+\/)*$/));
 const time = v.pipe(v.string(), v.isoTimestamp());
 
@@ -27,33 +27,36 @@ const seal = v.strictObject({
 const policy = v.strictObject({
   name: text,
   text: v.pipe(v.string(), v.maxLength(1 << 20)),
-  /** Whether a value of an entity may bring slashes, or wildcards, into a path. */
+  /** Whether an entity's values may insert slashes, or wildcards, into a templated path. */
   slashes: v.boolean(),
   wildcards: v.boolean(),
 });
 
 const mount = v.strictObject({
   ...{ path: text, type: text, accessor: text, options: pairs },
-  /** Whose certificates come from here, as `authorityMarks` names them. Not there where that could not be read. */
+  /** The CAs of a PKI mount, as `readPkiSigningCas` identifies them. Absent if they could not be read. */
   signs: v.optional(texts),
-  /** Whose tokens let in here; empty for a name that others have too. Not there where that could not be read. */
+  /**
+   * The JWT issuers that an auth method trusts; empty if their name is not globally unique. Absent if they could not be
+   * read.
+   */
   trusts: v.optional(texts),
 });
 
-/** Whatever hands out policies to those who log in; for a token role, to those who may create tokens by it. */
+/** A role, user or group that grants policies at login, or a token role that grants them at token creation. */
 const role = v.strictObject({
-  /** `auth/approle/` as `approle/`. */
+  /** The mount path without `auth/`, such as `approle/`. */
   mount: text,
   kind: v.picklist(['role', 'cel', 'cert', 'user', 'group', 'token']),
   name: text,
   policies: texts,
   noDefault: v.boolean(),
-  /** An AppRole that is entered with its role id alone. */
+  /** Whether this is an AppRole that needs only its role id to log in. */
   open: v.boolean(),
   roleId: v.optional(text),
-  /** What a login must be, as far as it can be compared: `bound_subject` and the like. */
+  /** The login constraints that can be compared, such as `bound_subject`. */
   bound: v.record(text, texts),
-  /** Groups that a user of a directory is in by this server's word. */
+  /** The groups to which a directory user is assigned in Vault. */
   groups: texts,
   token: v.optional(
     v.strictObject({
@@ -82,7 +85,7 @@ const entity = v.strictObject({
   policies: texts,
   metadata: pairs,
   aliases: v.array(alias),
-  /** Ids of entities that were merged into it; tokens can still name them. */
+  /** Ids of the entities that were merged into this one. Tokens can still refer to them. */
   merged: texts,
 });
 
@@ -101,16 +104,19 @@ const token = v.strictObject({
   accessor: text,
   namespace: namespacePath,
   displayName: text,
-  /** Where it came from: `auth/approle/login`. */
+  /** The path that issued the token, such as `auth/approle/login`. */
   path: text,
   policies: texts,
-  /** As the server adds them up now: from the entity and its groups; by namespace for those of other ones. */
+  /**
+   * The policies of the entity and its groups, as the server resolved them. `externalPolicies` has those of other
+   * namespaces.
+   */
   identityPolicies: texts,
   externalPolicies: v.record(text, texts),
   entity: v.optional(text),
   role: v.optional(text),
   type: text,
-  /** Seconds; 0 for one that never ends. */
+  /** In seconds; 0 if the token never expires. */
   ttl: count,
   uses: count,
 });
@@ -118,7 +124,7 @@ const token = v.strictObject({
 const namespace = v.strictObject({
   path: namespacePath,
   id: text,
-  /** One of its own, else null. */
+  /** The namespace's seal, or null if it is not sealable. */
   seal: v.nullable(seal),
   policies: v.array(policy),
   mounts: v.array(mount),
@@ -130,23 +136,23 @@ const namespace = v.strictObject({
 
 const exportSchema = v.strictObject({
   format: v.picklist([CLUSTER_POLICY_EXPORT_FORMAT, LEGACY_EXPORT_FORMAT]),
-  /** As `quorate.yaml` calls it. */
+  /** The cluster's name in `quorate.yaml`. */
   cluster: text,
   clusterId: v.pipe(v.string(), v.uuid()),
   flavour: v.picklist(['openbao', 'vault']),
   version: text,
-  /** When reading began, and when it had ended: what changed meanwhile may be in it or not. */
+  /** The start and end of the export. Changes in between may or may not be included. */
   from: time,
   to: time,
-  /** Where it starts: empty for the whole cluster. */
+  /** The namespace at which the export starts; empty for the whole cluster. */
   scope: namespacePath,
   seal,
-  /** Settings that open other ways in; null where they could not be read. */
+  /** Server settings that open additional access paths; null if they could not be read. */
   server: v.nullable(v.strictObject({ rawStorage: v.boolean(), auditByApi: v.boolean() })),
   audit: v.array(v.strictObject({ path: text, type: text })),
   namespaces: v.array(namespace),
   tokens: v.array(token),
-  /** What could not be read, and why. */
+  /** The paths that could not be read, with the reason. */
   unread: v.array(v.strictObject({ namespace: namespacePath, path: text, why: text })),
 });
 
@@ -159,20 +165,21 @@ export type ExportedTokenMetadata = v.InferOutput<typeof token>;
 export type ExportedMount = v.InferOutput<typeof mount>;
 export type UnreadablePath = ClusterPolicyExport['unread'][number];
 
-/** Whether an export is of the first version, and so lacks what a whole proof needs. */
+/** Reports whether an export has format version 1, which lacks data that a complete proof needs. */
 export function isLegacyPolicyExport({ format }: ClusterPolicyExport): boolean {
   return format === LEGACY_EXPORT_FORMAT;
 }
 
-/** The bytes of an export, which are signed as they are. */
+/** Serialises an export. The signature covers exactly this text. */
 export function serialiseClusterPolicyExport(value: ClusterPolicyExport): string {
   return `${JSON.stringify(value, undefined, 1)}\n`;
 }
 
 /**
- * Reads an export back. Nothing unknown is passed over: a later version may say more than this one understands.
- * @param file for messages.
- * @throws QuorateError `document-invalid`, with the places that are wrong and never their values.
+ * Parses an export. Unknown fields are rejected, because a later version may record access that this one would
+ * overlook.
+ * @param file the file name for messages.
+ * @throws QuorateError `document-invalid`, naming the invalid field but never its value.
  */
 export function parseClusterPolicyExport(content: string, file: string): ClusterPolicyExport {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), exportSchema), content, { abortEarly: true });

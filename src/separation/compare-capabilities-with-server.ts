@@ -23,7 +23,7 @@ import {
 } from './access-analysis/cluster-model.ts';
 import type { WalletTopology } from './key-share-locations.ts';
 
-/** Questions that were put to one set of policies. */
+/** The paths that were queried for one set of policies. */
 export interface CapabilityQuery {
   readonly world: ClusterAccessModel;
   readonly credential: SimulatedVaultToken;
@@ -44,13 +44,12 @@ export interface CapabilityComparison {
 }
 
 const MAX_CONCURRENT_QUERIES = 8;
-/** Paths in one request. */
 const MAX_PATHS_PER_REQUEST = 200;
 
 /**
- * Puts the questions to a server that has nothing else to do, by `sys/capabilities`: the second engine. Policies are
- * loaded with their text as it was exported, in namespaces of their own names; filled in where they have templates.
- * @throws QuorateError `server-error` when the server takes something not that an export has.
+ * Runs the queries through `sys/capabilities` on a dedicated server, and compares the results with quorate's. Policies
+ * are loaded with their exported text into namespaces of the same names; templated ones are rendered first.
+ * @throws QuorateError `server-error` if the server rejects a policy or namespace from an export.
  */
 export async function compareCapabilitiesWithServer(
   session: PeerSession,
@@ -90,11 +89,11 @@ export async function compareCapabilitiesWithServer(
     const { world, credential } = question;
     const keys = [...new Set([...credential.token, ...credential.identity])].filter((key) => world.policies.has(key));
     const places = new Set(keys.map(getPolicyNamespace));
-    // A token has policies of its own namespace only: with those of several it is asked for in the root.
+    // A token has only policies of its own namespace, so policies from several namespaces are queried in the root.
     const place = places.size === 1 ? ([...places][0] ?? '') : '';
     const home = await enter(place);
     const prefix = clusters.get(world) ?? '';
-    // One at a time: several questions are already being asked at once.
+    // One at a time, because several queries already run concurrently.
     const names = await mapConcurrent(keys, 1, (key) => {
       const rendered =
         getPolicyNamespace(key) !== place ||
@@ -139,11 +138,11 @@ async function postOrThrow(session: PeerSession, path: string, body: object): Pr
   throw new QuorateError(
     'server-error',
     `the temporary server returned status ${reply.status} for ${path}: ${reply.errors.join('; ')}`,
-    { hint: 'Check the server version: it rejects a policy or namespace in the policy exports.' },
+    { hint: 'The temporary server rejected a policy or namespace from the policy exports. Check its version.' },
   );
 }
 
-/** Capabilities that free editions refuse: they are not asked about. */
+/** Capabilities that the free editions reject. They are excluded from the comparison. */
 const ENTERPRISE_CAPABILITY_BITS = CAPABILITY_BITS.recover | CAPABILITY_BITS.subscribe;
 
 function usesEnterpriseCapabilities(world: ClusterAccessModel, key: NamespacedPolicyName): boolean {
@@ -164,7 +163,7 @@ function rawText(world: ClusterAccessModel, key: NamespacedPolicyName): string {
   return own?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
 }
 
-/** The rules as this program understands them, for one holder, seen from `place`. */
+/** Renders a policy's parsed rules for one holder, with paths relative to the namespace `place`. */
 function renderedText(
   world: ClusterAccessModel,
   key: NamespacedPolicyName,
@@ -182,7 +181,9 @@ function renderedText(
   return text.length === 0 ? 'path "nothing" { capabilities = ["deny"] }' : text.join('\n');
 }
 
-/** Gathers what a proof asked of sets of policies, each once, and for each set every share besides. */
+/**
+ * Collects a proof's distinct capability queries by credential, and adds the paths of all shares for each credential.
+ */
 export function createCapabilityQueryCollector({ wallets }: WalletTopology): {
   readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   readonly all: () => readonly CapabilityQuery[];

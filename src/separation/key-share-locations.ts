@@ -1,38 +1,42 @@
-/** Where the shares of wallets are, and who opens the seals before them: what a proof is about. */
+/**
+ * The subject of a proof: where the wallets' key shares are stored, and the custodians of the seals that protect them.
+ */
 export interface WalletTopology {
   readonly wallets: readonly WalletShareLayout[];
   readonly custodians: readonly SealCustodians[];
-  /** The names of each of those who have several. */
+  /** For each person with several names, the list of those names. */
   readonly people?: readonly (readonly string[])[];
-  /** The ids that clusters must have, by name. */
+  /** The expected cluster ids, by cluster name. */
   readonly clusterIds?: Readonly<Record<string, string>>;
 }
 
 export interface WalletShareLayout {
   readonly name: string;
   readonly threshold: number;
-  /** Two nodes may keep their shares on one cluster: shown, and no breach. */
+  /** Allows two nodes to store their shares on one cluster, which is then reported as a note instead of a breach. */
   readonly acceptSharedRoot: boolean;
   readonly nodes: readonly NodeShareLocation[];
 }
 
 export interface NodeShareLocation {
   readonly name: string;
-  /** As `quorate.yaml` calls it, and exports with it. */
+  /** The cluster's name in `quorate.yaml` and in its export. */
   readonly cluster: string;
-  /** `team/a/`, empty for the root. */
+  /** The namespace path, such as `team/a/`; empty for the root. */
   readonly namespace: string;
   readonly mount: string;
-  /** The node's own login, where it is described: it is nobody else's, whatever it is called. */
+  /**
+   * The node's auth method and role, if configured. The role is assumed to belong only to the node, whatever its name.
+   */
   readonly login?: { readonly mount: string; readonly role: string };
   /** The custodians who can together decrypt a backup of the node's share. */
   readonly backup?: { readonly threshold: number; readonly holders: readonly ConfiguredCustodianIdentity[] };
 }
 
-/** Who holds the shares of one seal. */
+/** The custodians of one seal. */
 export interface SealCustodians {
   readonly cluster: string;
-  /** Of a namespace with a seal of its own; empty for the cluster's. */
+  /** The path of a sealable namespace; empty for the cluster's seal. */
   readonly namespace: string;
   readonly clusterId?: string;
   readonly threshold: number;

@@ -6,15 +6,17 @@ import { type PeerStatus, fetchClusterStatus } from './peer-status.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 const ELECTION_TIMEOUT_MS = 20_000;
-/** With all peers just restarted. */
+/** Election timeout after all peers were restarted. */
 const RESTART_ELECTION_TIMEOUT_MS = 30_000;
 const NO_RESPONSE_TIMEOUT_MS = 5000;
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
-/** ms for which a leader counts as new: the election after a crash or a frozen network is often followed by another. */
+/**
+ * Time for which a leader counts as new: the election after a crash or a network freeze is often followed by another.
+ */
 export const MIN_LEADER_TENURE_MS = 5000;
 
-/** After these an operation starts again on whichever peer leads then: what was given is void. */
+/** Errors after which an operation restarts on the current active node. Shares submitted so far no longer count. */
 export const FAILOVER_ERROR_CODES = new Set<string>([
   'leader-changed',
   'server-unreachable',
@@ -24,10 +26,10 @@ export const FAILOVER_ERROR_CODES = new Set<string>([
 ]);
 
 /**
- * The peer that leads, as soon as one is elected, which takes up to some seconds after an unseal or a fail-over.
- * @param hopeful whether one can still be, by what the peers say.
- * @returns undefined when none is in time.
- * @throws QuorateError `rate-limited` when a quota kept a peer from saying so.
+ * Waits for a peer to become the active node, which can take some seconds after an unseal or a failover.
+ * @param hopeful reports whether an election is still possible, given the peers' statuses.
+ * @returns undefined if no peer becomes active in time.
+ * @throws QuorateError `rate-limited` if a quota blocked a peer's status request.
  */
 export async function waitForActivePeer(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
@@ -46,12 +48,15 @@ export async function waitForActivePeer(
   return undefined;
 }
 
-/** Peers that were just unsealed elect a leader within seconds; sealed ones never do. To be given to `waitForActivePeer`. */
+/** Predicate for `waitForActivePeer`: newly unsealed peers elect a leader within seconds, sealed peers never do. */
 export function hasUnsealedStandby(surveys: readonly PeerStatus[]): boolean {
   return surveys.some(({ state }) => state === 'standby');
 }
 
-/** The peer that leads, which is where all writes go. @throws QuorateError `not-ready` when none does in time. */
+/**
+ * Returns the active node, which handles all writes.
+ * @throws QuorateError `not-ready` if none is elected in time.
+ */
 export async function requireActivePeer(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
   const peer = await waitForActivePeer(run);
   if (peer !== undefined) return peer;
@@ -60,7 +65,9 @@ export async function requireActivePeer(run: Pick<CeremonyContext, 'cluster' | '
   });
 }
 
-/** The active server, whatever the namespace's state is. After an unseal or a fail-over the peers elect one first. */
+/**
+ * Returns the active server, regardless of the namespace's state. Waits for the election after an unseal or a failover.
+ */
 export async function requireRaftLeader({
   cluster,
   signal,
@@ -73,7 +80,7 @@ export async function requireRaftLeader({
     } catch (error) {
       rethrowUnexpected(error);
       if (error.code === 'rate-limited') limited = error;
-      // Sealed itself, or without an answer.
+      // The server is sealed or not responding.
       return undefined;
     }
   };
@@ -81,7 +88,7 @@ export async function requireRaftLeader({
     const says = await Promise.all(cluster.peers.map(ask));
     const peer = cluster.peers[says.indexOf(true)];
     if (peer !== undefined) return peer;
-    // A peer that was just unsealed may refuse to answer at first; after a while nobody is there who could be elected.
+    // A newly unsealed peer may refuse requests at first. If no peer responds for a while, none can be elected.
     if (
       Date.now() - start >
       (says.every((one) => one === undefined) ? NO_RESPONSE_TIMEOUT_MS : RESTART_ELECTION_TIMEOUT_MS)
@@ -96,17 +103,17 @@ export async function requireRaftLeader({
 }
 
 /**
- * The peer that leads the cluster, which the lock, the tickets and the policies are the business of. Where the ceremony
- * is a namespace's, it leads whether or not that is open, or there at all.
- * @throws QuorateError `not-ready` when none leads in time.
+ * Returns the cluster's active node, which handles the lock, the tickets and the policies. In a namespace ceremony, the
+ * namespace may be sealed or may not exist.
+ * @throws QuorateError `not-ready` if no peer becomes active in time.
  */
 export function requireClusterLeader(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
   return run.cluster.namespace === undefined ? requireActivePeer(run) : requireRaftLeader(run);
 }
 
 /**
- * A session on the active peer that notices when the leadership changes. All ceremony state of the servers is in the
- * memory of one peer (OpenBao 2.7.2): after a change it is gone, or a stale operation waits on the old leader.
+ * A session on the active node that detects leadership changes. The servers keep all ceremony state in one peer's
+ * memory (OpenBao 2.7.2): after a change the state is lost, or a stale operation remains on the old leader.
  */
 export class ActiveNodeSession {
   readonly peer: Peer;
@@ -119,7 +126,7 @@ export class ActiveNodeSession {
     this.#activeTime = activeTime;
   }
 
-  /** Finds the active peer and logs in there. The caller closes it. */
+  /** Finds the active node and logs in to it. The caller closes the session. */
   static async find(run: Pick<CeremonyContext, 'cluster' | 'signal' | 'login'>): Promise<ActiveNodeSession> {
     const peer = await requireActivePeer(run);
     const { activeTime } = await peer.leader({ signal: run.signal });
@@ -128,8 +135,8 @@ export class ActiveNodeSession {
   }
 
   /**
-   * To be called before every call that matters.
-   * @throws QuorateError `leader-changed` when another peer leads, or the same one has been elected anew.
+   * Verifies that the leadership is unchanged. Call it before every critical request.
+   * @throws QuorateError `leader-changed` if another peer is active, or this one was re-elected.
    */
   async check(run: Pick<CeremonyContext, 'signal'>): Promise<void> {
     const { isSelf, activeTime } = await this.peer.leader({ signal: run.signal });
@@ -140,8 +147,9 @@ export class ActiveNodeSession {
   }
 
   /**
-   * Waits until this peer has led for some seconds without a break, before a call that an election must not interrupt.
-   * @throws QuorateError `leader-changed` like `check`.
+   * Waits until this peer has been active for some seconds without a break. Use it before a request that an election
+   * must not interrupt.
+   * @throws QuorateError `leader-changed`, as `check` does.
    */
   async untilSteady(run: Pick<CeremonyContext, 'signal' | 'people'>): Promise<void> {
     const steadyFrom = Date.now() + MIN_LEADER_TENURE_MS - getMsSinceBecameActiveNode(this.#activeTime);
@@ -156,7 +164,7 @@ export class ActiveNodeSession {
     await this.check(run);
   }
 
-  /** Names this leadership in a record: another peer, or the same one elected anew or restarted, has another. */
+  /** Identifies this leadership term in a record. The value changes with every failover, re-election or restart. */
   get term(): string | undefined {
     return this.#activeTime === undefined ? undefined : `${this.peer.name} since ${this.#activeTime}`;
   }
@@ -167,14 +175,14 @@ export class ActiveNodeSession {
 }
 
 /**
- * For how many ms a peer has been leading, by the local clock, which may be behind; Infinity where it does not say since
- * when, as a server without high availability.
+ * Returns how long a peer has been active, by the local clock, which may be behind. Returns Infinity if the peer
+ * reports no active time, as on a server without high availability.
  */
 export function getMsSinceBecameActiveNode(activeTime: string | undefined): number {
   return activeTime === undefined ? Infinity : Math.max(0, Date.now() - Date.parse(activeTime));
 }
 
-/** Does some work with a login on one peer. */
+/** Runs `work` with an authenticated session on `peer`. */
 export async function withPeerSession<T>(
   run: Pick<CeremonyContext, 'login'>,
   peer: Peer,
@@ -188,7 +196,7 @@ export async function withPeerSession<T>(
   }
 }
 
-/** Does some work with a login on the peer that leads. */
+/** Runs `work` with an authenticated session on the active node. */
 export async function withActivePeerSession<T>(
   run: Pick<CeremonyContext, 'cluster' | 'signal' | 'login'>,
   work: (session: PeerSession) => Promise<T>,
@@ -196,7 +204,7 @@ export async function withActivePeerSession<T>(
   return withPeerSession(run, await requireActivePeer(run), work);
 }
 
-/** The same, where it matters whether the leadership changes meanwhile. */
+/** Runs `work` with a session on the active node that can detect leadership changes. */
 export async function withActiveNodeChangeDetection<T>(
   run: Pick<CeremonyContext, 'cluster' | 'signal' | 'login'>,
   work: (leadership: ActiveNodeSession) => Promise<T>,

@@ -22,7 +22,7 @@ import { findPendingOperations } from '../rotation/pending-key-operations.ts';
 import { fetchPeerStatuses } from './peer-status.ts';
 
 export const CEREMONY_LOCK_CHECK = 'lock';
-/** After these a write may have taken effect: a change of the active node ends requests in each of these ways. */
+/** Errors after which a write may still have taken effect. A failover can fail a request with any of them. */
 const UNKNOWN_OUTCOME_CODES = new Set<string>([
   'outcome-unknown',
   'server-timeout',
@@ -33,13 +33,13 @@ const UNKNOWN_OUTCOME_CODES = new Set<string>([
 const MAX_LOCK_ATTEMPTS = 3;
 const LOCK_RETRY_MS = 500;
 
-/** The claim of this ceremony, from its record: a resumed one has the same. */
+/** Builds this ceremony's lock entry from its record, so that a resumed ceremony has the same entry. */
 function buildLockHolder({ events }: CeremonyContext): CeremonyLockHolder {
   const { id, kind } = getCeremonyOpenedEvent(events);
   return { ceremony: id, kind, who: findAdministrator(events) ?? 'the administrator', nonce: '' };
 }
 
-/** One ceremony at a time: taken before anything else happens, freed by `releaseLockStep`. */
+/** Step that acquires the ceremony lock before anything else happens. `releaseLockStep` releases it. */
 export const acquireLockStep: CeremonyStep = withLockReleaseOnError({
   id: CEREMONY_LOCK_CHECK,
   title: 'take the ceremony lock, so that no other ceremony runs on this cluster',
@@ -57,9 +57,9 @@ export const releaseLockStep: CeremonyStep = withLockReleaseOnError({
 });
 
 /**
- * A step whose failure leaves nothing under way: the lock is freed then, so that others need not wait for a resume,
- * which takes it again. So it is when somebody leaves while people are asked something before the step.
- * @param isClean false keeps the lock.
+ * Wraps a step whose failure leaves no operation in progress, and releases the lock on failure so that other ceremonies
+ * need not wait for a resume, which reacquires it. This also covers an abort during the prompts before the step.
+ * @param isClean returns false to keep the lock.
  */
 export function withLockReleaseOnError(
   step: CeremonyStep,
@@ -79,7 +79,7 @@ export function withLockReleaseOnError(
             await withLeaderRetry(run, (session, isRepeat) => releaseAndRecordLock(run, session, isRepeat));
           else run.people.say('This ceremony keeps the ceremony lock until it is resumed.');
         } catch (second) {
-          // The error that led here says more.
+          // The original error is more informative.
           if (!isQuorateError(second)) throw second;
           run.people.say(
             `The ceremony lock could not be released: ${second.message}. Resume this ceremony to release it.`,
@@ -91,7 +91,7 @@ export function withLockReleaseOnError(
   };
 }
 
-/** Whether the server says that this ceremony has the lock, or people agreed to go on without one. */
+/** Reports whether the server shows this ceremony as the lock's holder, or running without a lock was accepted. */
 export async function holdsCeremonyLock(run: CeremonyContext, session: PeerSession): Promise<boolean> {
   const state = await readCeremonyLock(session, { signal: run.signal });
   if (state.kind === 'held') return state.holder.ceremony === buildLockHolder(run).ceremony;
@@ -99,8 +99,9 @@ export async function holdsCeremonyLock(run: CeremonyContext, session: PeerSessi
 }
 
 /**
- * @throws QuorateError `ceremony-locked` when another ceremony holds it, and nobody agreed to take it over or some
- *   peer is not seen idle; `server-unsupported` without a store, unless that was accepted.
+ * Acquires the ceremony lock and records the result.
+ * @throws QuorateError `ceremony-locked` if another ceremony holds the lock, and the takeover was not confirmed or a
+ * peer is not known to be idle; `server-unsupported` if the KV store is missing, unless that was accepted.
  */
 export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> {
   const claim = buildLockHolder(run);
@@ -113,7 +114,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
     },
   };
   try {
-    // Not to be interrupted between the lock and the line that says who has it.
+    // No abort signal: nothing may interrupt between acquiring the lock and recording it.
     await withLeaderRetry(run, (session) =>
       acquireCeremonyLock(session, claim, options).catch((error: unknown) => {
         if (isUnsettled(error)) seen.unsettled = true;
@@ -133,7 +134,8 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
     await run.record({ event: 'lock', state: 'taken' });
   } catch (error) {
     if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) {
-      // A write whose reply was lost may have taken it: `withLockReleaseOnError` releases it then, or says that it could not.
+      // A write whose response was lost may have acquired the lock. `withLockReleaseOnError` then releases it, or
+      // reports that it could not.
       if (seen.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
       throw error;
     }
@@ -148,16 +150,16 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
 }
 
 /**
- * Frees the lock, where there is one and it is this ceremony's.
- * @param isRepeat an earlier attempt may have released it.
- * @throws QuorateError as `releaseCeremonyLock`, but not for want of a store where that was accepted.
+ * Releases the lock if this ceremony holds it, and records the result.
+ * @param isRepeat whether an earlier attempt may have released the lock.
+ * @throws QuorateError as `releaseCeremonyLock`, except for a missing KV store that was accepted.
  */
 export async function releaseAndRecordLock(
   run: CeremonyContext,
   session: PeerSession,
   isRepeat = false,
 ): Promise<void> {
-  // Also when somebody interrupts: no signal.
+  // No abort signal: the lock is also released after an interrupt.
   const freed = await releaseCeremonyLock(session, buildLockHolder(run)).catch((error: unknown) => {
     if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) throw error;
     return undefined;
@@ -171,8 +173,9 @@ export async function releaseAndRecordLock(
 }
 
 /**
- * Puts the server's nonce into the lock, which also finds out whether the lock is still held.
- * @throws QuorateError `ceremony-locked`: cancel what was started; `leader-changed` where that is why the write failed.
+ * Writes the server's nonce to the lock, which also verifies that the lock is still held.
+ * @throws QuorateError `ceremony-locked`, after which the caller must cancel the operation; `leader-changed` if a
+ * failover made the write fail.
  */
 export async function storeNonceInCeremonyLock(
   run: CeremonyContext,
@@ -190,8 +193,8 @@ export async function storeNonceInCeremonyLock(
 const isUnsettled = (error: unknown): boolean => isQuorateError(error) && UNKNOWN_OUTCOME_CODES.has(error.code);
 
 /**
- * Uses the lock at the cluster's active node, also where the ceremony is a namespace's. Every use reads the lock before it
- * writes, so it is repeated at the next active node when this one steps down or fails meanwhile.
+ * Runs a lock operation on the cluster's active node, also in a namespace ceremony. Every such operation reads the lock
+ * before writing, so it is retried on the next active node if this one steps down or fails.
  */
 async function withLeaderRetry<T>(
   run: CeremonyContext,
@@ -208,8 +211,8 @@ async function withLeaderRetry<T>(
 }
 
 /**
- * Before a ceremony begins that finds the lock held: whether it may be taken over, which the step that takes it then does.
- * @returns why, for the record; undefined when it may not, or nobody holds it.
+ * Decides, before a ceremony starts, whether a held lock may be taken over. The lock step performs the takeover.
+ * @returns the reason for the record; undefined if the takeover is declined or the lock is not held.
  */
 export async function offerLockTakeover(run: CeremonyContext): Promise<string | undefined> {
   const state = await withLeaderRetry(run, (session) => readCeremonyLock(session, { signal: run.signal }));
@@ -219,7 +222,10 @@ export async function offerLockTakeover(run: CeremonyContext): Promise<string | 
   return (await confirmAbandoned(run, state.holder)) ? 'confirmed at the terminal' : undefined;
 }
 
-/** Where the holder is known to have been killed, what it had under way is cancelled, and nobody need be asked. */
+/**
+ * Cancels the lock holder's operations if its process is known to have been killed. Returns true in that case, and the
+ * takeover needs no confirmation.
+ */
 async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
   const left = await readRecordOfCrashedCeremony(run, holder);
   if (left === undefined) return false;
@@ -236,7 +242,7 @@ function confirmAbandoned(run: CeremonyContext, holder: CeremonyLockHolder): Pro
   return run.people.acceptException('Confirm that the other ceremony has been abandoned.', 'take over');
 }
 
-/** Time alone never frees a lock: somebody must agree, and every peer must be seen idle. */
+/** Decides on a takeover. The lock never expires: the takeover must be agreed, and every peer must be verified idle. */
 async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
   if (
     !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK) &&
@@ -253,7 +259,7 @@ async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Pr
   );
 }
 
-/** The same in the cluster's other places, for the lock is that of all: its root, and what is open of its namespaces. */
+/** Lists the key operations in the cluster's other namespaces, which share the lock: the root and the unsealed ones. */
 async function listBusyNamespaces(run: CeremonyContext): Promise<readonly string[]> {
   const { namespace: own = '', namespaces = [] } = run.cluster;
   const busy: string[] = [];
@@ -268,7 +274,7 @@ async function listBusyNamespaces(run: CeremonyContext): Promise<readonly string
   return busy;
 }
 
-/** What keeps the peers from being idle: operations under way, and peers that cannot be asked. */
+/** Lists the reasons why the peers are not idle: operations in progress, and peers that cannot be queried. */
 export async function listPeersWithKeyOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
 ): Promise<readonly string[]> {
@@ -282,7 +288,7 @@ export async function listPeersWithKeyOperations(
   ];
 }
 
-/** The same run, deaf to Ctrl-C: for what must be brought to its end. */
+/** Returns a copy of the context that ignores Ctrl-C, for work that must finish. */
 export function createUninterruptibleContext(run: CeremonyContext): CeremonyContext {
   return overrideCeremonyContext(run, { signal: new AbortController().signal });
 }

@@ -6,13 +6,13 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /**
- * One ceremony at a time for each cluster with all its namespaces: an entry in a KV store, version 2, of the root
- * namespace that is only ever written with check-and-set, so that of two who write at once one is refused (20 writers
- * with the same version: one 200, 19 times 400; OpenBao 2.7.2). Nothing in it is secret, and time never frees it: see
+ * The ceremony lock allows one ceremony at a time per cluster, including all its namespaces. It is a KV version 2 entry
+ * in the root namespace that is only written with check-and-set, so only one of several concurrent writers succeeds (20
+ * writers with the same version: one 200, 19 times 400; OpenBao 2.7.2). It contains no secrets and never expires: see
  * `acquireCeremonyLock`.
  */
 
-/** Where the entry is. The ceremony policy of ceremonies/init.yaml allows this place and no other. */
+/** Location of the lock entry. The ceremony policy in ceremonies/init.yaml allows only this path. */
 export const CEREMONY_LOCK_LOCATION: KvV2Location = { mount: 'quorate', path: 'ceremony-lock' };
 const ENTRY = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
 
@@ -23,15 +23,17 @@ const claim = v.object({
   nonce: v.string(),
 });
 
-/** Who holds the lock: the ceremony's id and kind, its administrator, and the server's nonce (empty before there is one). */
+/**
+ * The lock's holder: the ceremony's id and kind, its administrator, and the server's nonce (empty until there is one).
+ */
 export type CeremonyLockHolder = v.InferOutput<typeof claim>;
 
 type LockOptions = Pick<VaultRequestOptions, 'signal'>;
 
 interface AcquireOptions extends LockOptions {
   /**
-   * Asked when another ceremony holds the lock; true takes it over. It must have seen every peer idle.
-   * Without it the holder is refused.
+   * Called if another ceremony holds the lock; true takes it over. It must first verify that every peer is idle.
+   * Without this callback, a held lock is an error.
    */
   readonly mayTakeOver?: (holder: CeremonyLockHolder) => Promise<boolean>;
 }
@@ -39,23 +41,23 @@ interface AcquireOptions extends LockOptions {
 type LockState =
   | { readonly kind: 'free' }
   | { readonly kind: 'held'; readonly holder: CeremonyLockHolder }
-  /** There is no KV store of version 2 there. */
+  /** No KV version 2 store is mounted at the lock's path. */
   | { readonly kind: 'missing' };
 
-/** Whether the record says that this ceremony took the lock or may have, and not that it gave it back. */
+/** Reports whether the record shows that this ceremony acquired the lock, or may have, and has not released it. */
 export function isLockRecordedAsHeld({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const last = events.findLast((one) => one.event === 'lock');
   return last?.event === 'lock' && (last.state === 'taken' || last.state === 'uncertain');
 }
 
-/** Nobody holds it. */
+/** The entry of a free lock. */
 const FREE: CeremonyLockHolder = { ceremony: '', kind: '', who: '', nonce: '' };
 
 /**
- * Takes the lock, or finds that this ceremony has it already (it was resumed). A write whose reply was lost is settled
- * by reading back.
- * @throws QuorateError `ceremony-locked` naming the holder; `server-unsupported` when the store is missing;
- *   `denied`, `server-error`, `server-response`.
+ * Acquires the lock, or does nothing if this ceremony already holds it (after a resume). If a write's response is lost,
+ * the entry is read back to determine the outcome.
+ * @throws QuorateError `ceremony-locked` naming the holder; `server-unsupported` if the KV store is missing; `denied`,
+ * `server-error`, `server-response`.
  */
 export async function acquireCeremonyLock(
   session: PeerSession,
@@ -71,9 +73,9 @@ export async function acquireCeremonyLock(
 }
 
 /**
- * Puts the nonce of the operation that the server has started into the lock.
- * @throws QuorateError `ceremony-locked` when the lock is no longer this ceremony's: whoever started something must
- *   cancel it then; otherwise as `acquireCeremonyLock`.
+ * Writes the nonce of the operation that the server started to the lock.
+ * @throws QuorateError `ceremony-locked` if this ceremony no longer holds the lock, and the caller must then cancel the
+ * operation; otherwise as `acquireCeremonyLock`.
  */
 export async function writeOperationNonceToLock(
   session: PeerSession,
@@ -90,8 +92,8 @@ export async function writeOperationNonceToLock(
 }
 
 /**
- * Frees the lock. One that somebody else has taken over meanwhile is theirs, and is left alone.
- * @returns whether it was this ceremony's.
+ * Releases the lock, unless another ceremony has taken it over.
+ * @returns whether this ceremony held it.
  * @throws QuorateError as `acquireCeremonyLock`, never `ceremony-locked`.
  */
 export async function releaseCeremonyLock(
@@ -107,7 +109,10 @@ export async function releaseCeremonyLock(
   return mine;
 }
 
-/** Brings the entry to what `change` makes of its holder; undefined ends it. @throws as `updateKvV2Entry`. */
+/**
+ * Sets the entry to the holder that `change` returns; undefined leaves it unchanged.
+ * @throws as `updateKvV2Entry`.
+ */
 async function amend(
   session: PeerSession,
   { signal }: LockOptions,
@@ -118,7 +123,10 @@ async function amend(
   await updateKvV2Entry(session.inNamespace(''), CEREMONY_LOCK_LOCATION, (data) => change(parseHolder(data)), signal);
 }
 
-/** Undefined while nobody holds it. @throws QuorateError `server-response`. */
+/**
+ * Returns the lock's holder, or undefined if the lock is free.
+ * @throws QuorateError `server-response`.
+ */
 function parseHolder(data: unknown): CeremonyLockHolder | undefined {
   if (data === undefined) return undefined;
   const read = v.safeParse(claim, data);
@@ -129,7 +137,10 @@ function parseHolder(data: unknown): CeremonyLockHolder | undefined {
   });
 }
 
-/** The lock as it is now. @throws QuorateError `denied`, `server-error`, `server-response`. */
+/**
+ * Reads the lock's current state.
+ * @throws QuorateError `denied`, `server-error`, `server-response`.
+ */
 export async function readCeremonyLock(session: PeerSession, { signal }: LockOptions = {}): Promise<LockState> {
   try {
     const { data } = await readKvV2Entry(session.inNamespace(''), CEREMONY_LOCK_LOCATION, signal);
@@ -141,7 +152,7 @@ export async function readCeremonyLock(session: PeerSession, { signal }: LockOpt
   }
 }
 
-/** Whether a ceremony can have the lock, for a preflight. `--accept lock` goes on without, or takes it over. */
+/** Preflight check that the lock is available. `--accept lock` continues without a lock, or takes it over. */
 export async function checkCeremonyLock(session: PeerSession): Promise<PreflightFinding> {
   const { mount } = CEREMONY_LOCK_LOCATION;
   const state = await readCeremonyLock(session).catch((error: unknown) => {
@@ -174,7 +185,7 @@ export async function checkCeremonyLock(session: PeerSession): Promise<Preflight
   }
 }
 
-/** A holder in words, for messages and the record. */
+/** Formats a lock holder for messages and the record. */
 export function describeLockHolder({ ceremony, kind, who, nonce }: CeremonyLockHolder): string {
   return `${ceremony} (${kind}), run by ${who}${nonce === '' ? '' : `, nonce ${nonce}`}`;
 }

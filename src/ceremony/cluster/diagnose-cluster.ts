@@ -18,19 +18,19 @@ export const SEALED_AUTO_UNSEAL_HINT =
   'is restarted. If it has been sealed since it started, its HSM or key service is failing: check its log, and do not ' +
   'restart any peer that is still unsealed.';
 
-/** The next step for peers without data in a cluster that was initialised. */
+/** Formats the next step for uninitialised peers of an initialised cluster. */
 export const formatUninitialisedPeerHint = (names: readonly string[]): string =>
   `Do not initialise ${names.join(', ')}: that would create a second cluster. An empty server joins an unsealed one through ` +
   'retry_join in its configuration, or with `operator raft join`, and can then be unsealed.';
 
-/** The next step for peers that were removed. */
+/** Formats the next step for peers that were removed from Raft. */
 export const formatRemovedPeerHint = (names: readonly string[]): string =>
   `Delete ${names.join(', ')} from quorate.yaml. To bring a removed peer back, start it with an empty data folder and ` +
   'let it join the cluster.';
 
 /**
- * Explains the states of the peers where they do not speak for themselves.
- * @param options.isWhole the surveys are of all peers of the cluster.
+ * Explains peer states that are not self-explanatory.
+ * @param options.isWhole whether `surveys` covers all peers of the cluster.
  */
 export function diagnoseCluster(
   surveys: readonly PeerStatus[],
@@ -59,7 +59,10 @@ export function diagnoseCluster(
   return remarks;
 }
 
-/** Standbys go on naming an active node that is gone, so the peers' own states count where all of them were asked. */
+/**
+ * Diagnoses a missing active node. Standbys keep reporting an active node that is gone, so the peers' own states decide
+ * if all peers were queried.
+ */
 function diagnoseLeadership(surveys: readonly PeerStatus[], isWhole: boolean): ClusterDiagnosis[] {
   const members = surveys.filter((survey) => !isRemovedFromRaft(survey));
   const open = members.filter(isPeerUnsealed);

@@ -7,20 +7,20 @@ import type { Peer } from '../../vault/cluster/peer.ts';
 
 const MAX_PROMPTS = 5;
 const MANUAL_STEP_TIMEOUT_MS = 60_000;
-/** After this long without a change nobody has done it, and asking again is better than waiting. */
+/** After this long without a change, the step is assumed not to have been done, and the operator is prompted again. */
 const NO_CHANGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 500;
 
 interface VerifiedManualStep {
   readonly say: string;
   readonly task?: ServerOperatorInstruction;
-  /** What is still not as it should be; undefined when all is. */
+  /** Returns the remaining problem, or undefined once the step is done. */
   readonly why: () => Promise<string | undefined>;
 }
 
 /**
- * Has people do something to a server, and sees for itself that it was done; asks again when it was not.
- * @throws QuorateError `not-ready` after five times.
+ * Prompts an operator for a manual step on a server and verifies the result. Prompts again if verification fails.
+ * @throws QuorateError `not-ready` after five prompts.
  */
 export async function promptUntilManualStepVerified(
   run: CeremonyContext,
@@ -57,18 +57,18 @@ async function wait(
   }
 }
 
-/** Often enough to see a server that is away for some tenths of a second. */
+/** Short enough to detect an outage of a few tenths of a second. */
 const RESTART_POLL_INTERVAL_MS = 100;
 const STATUS_TIMEOUT_MS = 2000;
-/** A service manager may take its time; a server is away for some tenths of a second at least. */
+/** A service manager may be slow to restart the server, which is then down for at least a few tenths of a second. */
 const MANUAL_RESTART_TIMEOUT_MS = 8000;
 /** A command may return before the server stops, as when a pod has a preStop hook. */
 const COMMAND_RESTART_TIMEOUT_MS = 30_000;
 
 interface RestartOptions {
   /**
-   * For a peer that is sealed already, so that only its absence tells, which may be too short to be seen: whether it
-   * reports itself that it was restarted.
+   * Reports whether the peer itself shows that it was restarted. Set it for a peer that is already sealed, where the
+   * only other sign is an outage that may be too short to detect.
    */
   readonly isBack?: () => Promise<boolean>;
   readonly task?: ServerOperatorInstruction;
@@ -77,9 +77,9 @@ interface RestartOptions {
 }
 
 /**
- * Has a server restarted, and sees for itself that it went away or was sealed: one that unseals itself is as it was some
- * seconds later.
- * @throws QuorateError `not-ready` when it never went; `program-failed`.
+ * Requests a server restart, and verifies that the server went down or became sealed. An auto-unseal server looks
+ * unchanged a few seconds later.
+ * @throws QuorateError `not-ready` if no restart was detected; `program-failed`.
  */
 export async function requestPeerRestart(
   run: CeremonyContext,
@@ -117,7 +117,7 @@ async function runCommand(run: CeremonyContext, { name, address }: Peer, say: st
   await run.people.act({ say, fields: [], task: { action: 'restart', peer: name, command } });
 }
 
-/** Looks at a peer again and again, while people are at it. */
+/** Polls a peer in the background to detect its restart. */
 class RestartDetector {
   gone = false;
   #ended = false;
@@ -135,7 +135,7 @@ class RestartDetector {
   async #look(peer: Peer, sealed: boolean): Promise<void> {
     while (!this.#ended && !this.gone) {
       try {
-        // Not repeated: the second try could meet a server that is back already.
+        // No retry: a second attempt could reach a server that is already back.
         this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !sealed;
       } catch (error) {
         this.gone = isNoResponseError(error);

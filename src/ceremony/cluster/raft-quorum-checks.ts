@@ -16,9 +16,9 @@ import { RAFT_VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { pollUntil } from '../../core/retry.ts';
 
-/* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */
+/* Safety checks for ceremonies that take the peers of a serving cluster down one at a time. */
 
-/** The time in which a restarted peer has to catch up, on a busy machine too. */
+/** Time that a restarted peer gets to catch up, with a margin for busy machines. */
 export const CATCH_UP_TIMEOUT_MS = 60_000;
 /** Autopilot reports a stopped or sealed peer as healthy for this long (OpenBao 2.7.2, Vault 2.0.1). */
 const AUTOPILOT_LAG_MS = 10_000;
@@ -45,16 +45,16 @@ export async function readLeaderStatus(
 }
 
 interface Replication {
-  /** The active node's committed Raft index; undefined where it reports none. */
+  /** The active node's committed Raft index; undefined if it reports none. */
   readonly index: number | undefined;
   /** The peers that are sealed or unreachable, or have not applied that index. */
   readonly behind: readonly Peer[];
 }
 
 /**
- * Waits until `peers` have applied all entries that the active node has committed by now. A peer is unsealed, and its
- * own two indexes agree, up to 10 s before that.
- * @param tolerated how many of them may stay behind.
+ * Waits until `peers` have applied all entries that the active node has committed so far. A peer can be unsealed, with
+ * matching applied and committed indexes, up to 10 s before that.
+ * @param tolerated the number of peers that may stay behind.
  */
 export async function waitForReplication(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
@@ -127,9 +127,10 @@ function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): Q
 }
 
 /**
- * Has the active node step down, once another peer can take over. Where the token may not, an operator is asked to.
- * @param isDone whether the step-down has had the effect that the caller waits for.
- * @param only the peer that is meant. A standby would forward the request, and depose another peer.
+ * Makes the active node step down once another peer can take over. Prompts an operator if the token is not permitted
+ * to.
+ * @param isDone reports whether the step-down has had the effect that the caller waits for.
+ * @param only steps down only if this peer is active. A standby would forward the request, and depose another peer.
  */
 export async function stepDownActiveNode(
   run: CeremonyContext,

@@ -1,6 +1,6 @@
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
 
-/** What ceremonies need of OpenPGP and of the clock. */
+/** The OpenPGP functions and the clock that ceremonies depend on. */
 export interface CeremonyDependencies extends Pick<OpenPgp, 'checkPublicKey' | 'discardedKey' | 'encryptToKey'> {
   now(): Date;
 }

@@ -13,8 +13,8 @@ import type { CeremonyContext } from './ceremony-kind.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
 
 /**
- * How far a ceremony got. `nothing happened`: it ended before anything was changed on a server, but for the ceremony lock,
- * which is free again, and nobody had said or given anything.
+ * A ceremony's progress. `nothing happened`: it stopped before any server change, except for the ceremony lock, which
+ * was released, and before any participant entered an answer or a share.
  */
 type RecordedCeremonyState = 'finished' | 'under way' | 'unfinished' | 'nothing happened' | 'unreadable';
 
@@ -22,11 +22,11 @@ export interface PastCeremony {
   readonly id: string;
   readonly folder: string;
   readonly state: RecordedCeremonyState;
-  /** What its record says; undefined where it says nothing. */
+  /** The record's opening line; undefined if the record is unreadable. */
   readonly opened?: RecordLineByEventName<'ceremony.opened'>;
 }
 
-/** The ceremonies whose records are in a folder, newest first. A folder that is not there has none. */
+/** Lists the ceremonies recorded in a folder, newest first. Returns an empty list if the folder does not exist. */
 export async function listRecordedCeremonies(records: string): Promise<readonly PastCeremony[]> {
   const entries = await readdir(records, { withFileTypes: true }).catch((error: unknown): Dirent[] => {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
@@ -42,7 +42,10 @@ export async function listRecordedCeremonies(records: string): Promise<readonly 
   return attempts.sort((a, b) => time(b).localeCompare(time(a)));
 }
 
-/** Kinds that change which shares or seals are valid. Until one of them has ended, its record alone may know which are. */
+/**
+ * Kinds that change which shares or seals are valid. Until such a ceremony finishes, only its record may show which
+ * are.
+ */
 const KEY_CHANGING_KINDS = new Set([
   'init',
   'rotate-root-key',
@@ -52,7 +55,7 @@ const KEY_CHANGING_KINDS = new Set([
   'restore-snapshot',
 ]);
 
-/** The last ceremony on a cluster, or a namespace, that decided about its shares, where that waits to be resumed. */
+/** Returns the latest key-changing ceremony of a cluster or namespace, if that ceremony is waiting to be resumed. */
 export async function findUnfinishedKeyChangeCeremony(
   records: string,
   { cluster, namespace }: { readonly cluster: string; readonly namespace?: string | undefined },
@@ -67,7 +70,10 @@ export async function findUnfinishedKeyChangeCeremony(
   return undefined;
 }
 
-/** A restore that has not come so far has changed no shares, and nobody should be urged to finish it. */
+/**
+ * Reports whether a restore has sent its snapshot. Before that it has changed no shares, so users should not be urged
+ * to finish it.
+ */
 async function hasSentSnapshot({ folder }: PastCeremony): Promise<boolean> {
   const { lines } = await readRecord(join(folder, RECORD_FILE));
   return isSnapshotRestored({ events: lines }) || isRestorePending({ events: lines });
@@ -93,14 +99,15 @@ async function classifyCeremony(folder: string, lines: readonly RecordLine[]): P
 }
 
 /**
- * Whether the record shows that nothing was changed, sent, said or accepted. What is not known here counts as something
- * that happened, as does an end that nobody recorded.
+ * Reports whether the record shows that nothing was changed, sent, answered or accepted. An unknown event counts as
+ * activity, and so does a record that ends without an error line.
  */
 function nothingHappened(lines: readonly RecordLine[]): boolean {
   const last = lines.at(-1);
   if (last?.event !== 'error' || isLockRecordedAsHeld({ events: lines })) return false;
   const began = lines.some(({ event }) => event === 'step.started');
-  // Ends of a step that had nothing to do with a server: at a question, or for want of somebody to ask.
+  // A started step is only harmless if it stopped at a prompt or for lack of a terminal, neither of which involves a
+  // server.
   if (began && last.code !== 'terminal-needed' && last.asking !== true) return false;
   const isOfPreflight = (index: number): boolean =>
     !lines.slice(0, index).some(({ event }) => event === 'step.started');
@@ -112,9 +119,9 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
       case 'step.started':
         return true;
       case 'step.done':
-        // These take the lock, and record whatever else they do.
+        // These steps acquire the lock, and record any other action separately.
         return line.id === 'lock' || line.id === 'open';
-      // Of the preflight: later ones are about what was done.
+      // Only checks and notes from the preflight are harmless: later ones describe actions.
       case 'check':
         return line.accepted === undefined && isOfPreflight(index);
       case 'note':
@@ -127,24 +134,27 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
   });
 }
 
-/** Outputs and signatures are of something. */
+/** Reports whether the folder holds only the record and the script. Outputs or signatures are evidence of activity. */
 async function hasNothingElse(folder: string): Promise<boolean> {
   return (await readdir(folder)).every((name) => name === RECORD_FILE || name === CEREMONY_SCRIPT_FILE);
 }
 
-/** Removes the record of an attempt in which nothing happened, and no other. @returns whether it did. */
+/**
+ * Deletes a ceremony's folder only if nothing happened in that ceremony.
+ * @returns whether it was deleted.
+ */
 export async function deleteRecordIfNothingHappened(folder: string): Promise<boolean> {
   if ((await readRecordedCeremony(folder)).state !== 'nothing happened') return false;
   await rm(folder, { recursive: true });
   return true;
 }
 
-/** Kinds that are begun and ended within their steps, whatever was interrupted, save for the last call of a rotation. */
+/** Kinds that need no resume after an interruption, except during the final request of a rotation. */
 const SELF_CONTAINED_KINDS = new Set(['drill', 'rotate-root-key', 'rotate-recovery-key', 'rotate-keyring', 'seal']);
 
 /**
- * The record of the ceremony that holds the lock, where it is known that its process on this machine was killed, and that
- * nothing on the cluster waits for it: whoever comes next may clear away what it left.
+ * Returns the record of the ceremony that holds the lock, if its process on this machine is known to have been killed
+ * and nothing on the cluster depends on its resumption. The next ceremony may then cancel its operations.
  */
 export async function readRecordOfCrashedCeremony(
   run: Pick<CeremonyContext, 'folder'>,

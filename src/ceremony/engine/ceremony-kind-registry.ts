@@ -6,7 +6,7 @@ interface KindEntry {
   readonly load: () => Promise<CeremonyKind>;
 }
 
-/** Every kind of ceremony, loaded only when it is used. */
+/** All ceremony kinds, loaded on demand. */
 const KINDS = {
   'init': {
     summary: 'initialise a new cluster, and verify that each custodian can read their share',
@@ -68,7 +68,7 @@ const KINDS = {
 
 type KindName = keyof typeof KINDS;
 
-/** The kinds with one line each, for lists and help. */
+/** Lists the kinds with their one-line summaries, for listings and help. */
 export function listCeremonyKinds(): readonly { readonly name: KindName; readonly summary: string }[] {
   return (Object.keys(KINDS) as KindName[]).map((name) => ({ name, summary: KINDS[name].summary }));
 }

@@ -16,15 +16,15 @@ import type { TemporaryServers } from '../snapshot/temporary-server.ts';
 import type { PreflightFinding } from '../preflight/findings.ts';
 
 export interface CeremonyCluster {
-  /** As quorate.yaml calls it; in a namespace with that behind it: `prod-eu/team/a`. */
+  /** The cluster's name in quorate.yaml, followed by the namespace if there is one: `prod-eu/team/a`. */
   readonly name: string;
-  /** The servers, or what they are in the namespace. */
+  /** The servers, scoped to the namespace if there is one. */
   readonly peers: readonly Peer[];
-  /** The namespace with a seal of its own in which the ceremony works. */
+  /** The sealable namespace in which the ceremony runs. */
   readonly namespace?: string;
-  /** The namespace in which quorate.yaml has people log in, from the root on; the root where there is none. */
+  /** Full path of the login namespace in quorate.yaml; absent for the root namespace. */
   readonly home?: string;
-  /** The namespaces with seals of their own that quorate.yaml names. */
+  /** The sealable namespaces listed in quorate.yaml. */
   readonly namespaces?: readonly string[];
   /** The folders of quorate.yaml and of the roster. The custodians' public keys may be in `keys/` there. */
   readonly configFolders?: readonly string[];
@@ -44,37 +44,43 @@ export interface MpcWalletNode {
   readonly openpgp: OpenPgp;
 }
 
-/** What a step runs with. Kinds know nothing of terminals, files outside the folder, or other programs. */
+/** The context in which a step runs. Kinds know nothing of terminals, files outside the folder, or other programs. */
 export interface CeremonyContext {
   readonly cluster: CeremonyCluster;
   readonly people: ParticipantInteraction;
-  /** The way to custodians who take part from their own machines; without one all are in the room. */
+  /** The channel to custodians who take part from their own machines; absent if all custodians are present. */
   readonly remote?: RemoteCustodians;
   readonly policy: CeremonyPolicy;
   readonly tools: CeremonyDependencies;
   /** The ceremony's folder; all outputs go there. */
   readonly folder: string;
-  /** What files that the script names are relative to. */
+  /** Base folder for relative paths in the script. */
   readonly scriptFolder: string;
-  /** Who holds which share now, where a roster is kept. */
+  /** The current share holders, if a roster is kept. */
   readonly roster?: Roster;
-  /** Rosters of other clusters, so that their shares are called by their name. */
+  /** Rosters of other clusters, used to identify shares that belong to those clusters. */
   readonly otherRosters?: readonly Roster[];
-  /** The record so far, and one more event for it, on disk when this resolves. `step` is filled in. */
+  /** The record so far. `record` appends an event, fills in `step`, and resolves once the event is on disk. */
   readonly events: readonly RecordLine[];
   record(event: RecordEvent): Promise<void>;
   readonly signal: AbortSignal;
-  /** Logs in on a peer as quorate.yaml says; the caller closes the session. @throws QuorateError `token-missing`, `denied`. */
+  /**
+   * Logs in to a peer as configured in quorate.yaml. The caller closes the session.
+   * @throws QuorateError `token-missing`, `denied`.
+   */
   login(peer: Peer): Promise<PeerSession>;
-  /** The same cluster in a namespace with a seal of its own, and who holds the shares of that. */
+  /** Returns the cluster, login and rosters for a sealable namespace of the same cluster. */
   enter?(namespace: string): Promise<Pick<CeremonyContext, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
-  /** This machine as a node of a wallet, logged in as that node. It is opened once, and closed when the command ends. */
+  /**
+   * Opens this machine's MPC node of a wallet, logged in as that node. It is opened once, and closed when the command
+   * exits.
+   */
   readonly walletNode?: (choice: MpcWalletNodeSelector) => Promise<MpcWalletNode>;
-  /** Starts servers on this machine, to open snapshots in. */
+  /** Starts temporary servers on this machine, for opening snapshots. */
   readonly temporaryServers?: TemporaryServers;
 }
 
-/** What a preflight looks with. */
+/** The part of the context that preflight checks can use. */
 export type PreflightContext = Pick<
   CeremonyContext,
   | 'cluster'
@@ -92,23 +98,25 @@ export type PreflightContext = Pick<
   readonly remote?: RemoteCustodians | true;
 };
 
-/** What a ceremony asks of remote custodians. The script's own custodians always have to sign for their new shares. */
+/**
+ * A ceremony's requirements for remote custodians. The script's custodians always have to sign for their new shares.
+ */
 export interface RemoteCustodianRequirements {
   /** Whether a threshold of the roster's holders signs receipts. */
   readonly usesRoster: boolean;
-  /** The operation that takes their shares, unless they only unseal. */
+  /** The operation that their shares are submitted to; absent if they only unseal. */
   readonly operation?: ProductSpecificEndpointName;
 }
 
-/** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */
+/** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` calls `done`. */
 export interface CeremonyStep {
   readonly id: string;
   readonly title: string;
   readonly who: string;
-  /** Whether the servers (and the outputs on disk) say that nothing is left to do here. Changes nothing. */
+  /** Reports whether the servers and the outputs on disk show that the step is complete. Changes nothing. */
   done(run: CeremonyContext): boolean | Promise<boolean>;
   run(run: CeremonyContext): Promise<void>;
-  /** Does the work of this step, what people do before it included, and clears away what it must not leave when it fails. */
+  /** Wraps the step's work, including the manual steps before it, and cleans up if that work fails. */
   guard?(run: CeremonyContext, work: () => Promise<void>): Promise<void>;
 }
 
@@ -116,7 +124,7 @@ export interface CeremonyStep {
 export interface CeremonyKind<S extends BaseCeremonyScript = BaseCeremonyScript> {
   readonly name: string;
   readonly schema: GenericSchema<unknown, S>;
-  /** Checks that a schema cannot express; every fault at once. */
+  /** Runs the validations that a schema cannot express, and returns all errors. */
   faults(script: S): readonly string[];
   /** Reads the live cluster and the keys; changes nothing. */
   preflight(script: S, run: PreflightContext, keys: PgpKeysByOwner): Promise<readonly PreflightFinding[]>;
@@ -132,7 +140,7 @@ export interface CeremonyKind<S extends BaseCeremonyScript = BaseCeremonyScript>
   steps(script: S, keys: PgpKeysByOwner): readonly CeremonyStep[];
 }
 
-/** The same run with some of its parts replaced; its record goes on being the one. */
+/** Returns a copy of the context with some parts replaced. The copy shares the original's record. */
 export function overrideCeremonyContext(
   run: CeremonyContext,
   parts: Partial<Omit<CeremonyContext, 'events' | 'people'>> & { readonly people?: Partial<CeremonyContext['people']> },

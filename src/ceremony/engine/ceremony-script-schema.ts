@@ -7,10 +7,10 @@ import {
 } from '../people/person-names.ts';
 import { mayContainSecret, pathContainsSecret } from '../../core/secret-detection.ts';
 
-/** The parts of a script that every kind of ceremony has, and the building blocks that several share. */
+/** Schema fields common to all ceremony scripts, and building blocks that several kinds share. */
 
 const oneLine = v.regex(/^[^\p{Cc}]*$/u, 'one line of text');
-/** What goes into the record, perhaps only at the end: what that would refuse is refused before anything is changed. */
+/** Rejects text that the record would reject, before anything is changed. Some text is only recorded at the end. */
 const recorded = v.check((text: string) => !mayContainSecret(text), 'this looks like a share or a token');
 
 export const singleLineTextSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), oneLine, recorded);
@@ -22,7 +22,7 @@ export const scriptFilePathSchema = v.pipe(
   v.check((text) => !pathContainsSecret(text), 'this path appears to contain a share or a token'),
 );
 
-/** A name that can also be a file's name and an SSH principal, in one spelling; see person-names.ts. */
+/** A normalised name that is also valid as a file name and an SSH principal; see person-names.ts. */
 export const personNameSchema = v.pipe(
   v.string(),
   v.maxLength(80),
@@ -41,12 +41,12 @@ export const ceremonyNamespaceSchema = v.pipe(
 
 export const peerNameSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(253), oneLine);
 
-/** A line for `sh` that restarts one peer. The record quotes it. */
+/** An `sh` command line that restarts one peer. The record quotes it. */
 export const restartCommandSchema = v.pipe(v.string(), v.trim(), v.minLength(1), v.maxLength(340), oneLine, recorded);
 
 export const pgpKeySchema = v.strictObject({
   file: scriptFilePathSchema,
-  /** All of it: the script's hash then binds the key. Blanks are for the eye. */
+  /** The full fingerprint, so that the script's hash binds the key. Whitespace is ignored. */
   fingerprint: v.pipe(
     v.string(),
     v.transform((text) => text.replace(/\s+/g, '').toUpperCase()),
@@ -68,14 +68,14 @@ const person = {
   ssh: v.optional(sshKey),
 } as const;
 const participant = v.strictObject(person);
-/** Without a key only in a lab's init; kinds that issue shares refuse it. */
+/** A custodian. `pgp` may be omitted only in a lab's init; otherwise kinds that issue shares require it. */
 export const custodianSchema = v.strictObject({ ...person, pgp: v.optional(pgpKeySchema) });
 
-/** Entries of the schema that every kind spreads into its own. */
+/** Schema entries that every kind spreads into its own schema. */
 export const COMMON_CEREMONY_SCRIPT_FIELDS = {
   title: singleLineTextSchema,
   cluster: v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a cluster in quorate.yaml')),
-  /** A namespace with a seal of its own, named from the root, in which the ceremony works instead of the cluster. */
+  /** Full path of a sealable namespace. If set, the ceremony applies to the namespace instead of the cluster. */
   namespace: v.optional(ceremonyNamespaceSchema),
   place: v.optional(singleLineTextSchema),
   next: v.optional(singleLineTextSchema),
@@ -99,10 +99,13 @@ export type BaseCeremonyScript = v.InferOutput<
   v.ObjectSchema<{ readonly ceremony: v.StringSchema<undefined> } & typeof COMMON_CEREMONY_SCRIPT_FIELDS, undefined>
 >;
 
-/** `Alice Example` as a file name: `alice-example`. Names that differ only in signs give the same one; scripts refuse that. */
+/**
+ * Converts `Alice Example` to the file name `alice-example`. Names that differ only in case, accents or punctuation
+ * collide, and script validation rejects them.
+ */
 export function slugifyPersonName(name: string): string {
   const bare = (letters: string): string => letters.normalize('NFKD').replace(/\p{M}/gu, '');
-  // An accent that fits no letter is lost like the others are; the vowel signs of a script are its own.
+  // Drop accents that do not compose with their letter, like all other accents. Keep a writing system's vowel signs.
   const letters = hasCombiningMarks(name)
     ? normalisePersonName(name)
         .replace(/\P{M}+/gu, bare)
@@ -114,7 +117,10 @@ export function slugifyPersonName(name: string): string {
     .replace(/^-+|-+$/g, '');
 }
 
-/** Faults in who takes part: two people of one name, a witness who holds a share. */
+/**
+ * Returns errors in the participant list: duplicate names, such as a witness who holds a share, and shared OpenPGP
+ * keys.
+ */
 export function validateParticipants(script: BaseCeremonyScript, custodians: readonly Custodian[] = []): string[] {
   const faults: string[] = [];
   const seen = new Map<string, string>();
@@ -138,7 +144,7 @@ export function validateParticipants(script: BaseCeremonyScript, custodians: rea
   return faults;
 }
 
-/** The faults of a script that verifies or restores a snapshot. */
+/** Returns the errors in a script that verifies or restores a snapshot. */
 export function validateSnapshotScript(script: BaseCeremonyScript): string[] {
   return [
     ...validateParticipants(script),
@@ -148,7 +154,7 @@ export function validateSnapshotScript(script: BaseCeremonyScript): string[] {
   ];
 }
 
-/** Faults in how many shares are issued, to whom, and how many of them will be needed. */
+/** Returns errors in the number of shares, the number of custodians and the threshold. */
 export function validateShareCounts(script: {
   readonly shares: number;
   readonly threshold: number;

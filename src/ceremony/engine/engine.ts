@@ -39,32 +39,32 @@ import {
 } from '../people/participants.ts';
 
 /*
- * From a command to the servers: commands/ turns options into a script (`runCeremonyCommand`) and brings the people, the login and
- * the record together (`conduct`). Here the script's kind is asked what it finds beforehand, and then for its steps, one after
- * the other. Steps collect shares by quorum/, unseal by unseal/, rotate by rotation/, and turn to people who are not in the
- * room by remote/. What a resumed ceremony has to know is in the record, and on the servers.
+ * The ceremony engine. commands/ turns options into a script (`runCeremonyCommand`) and sets up the participants, the
+ * login and the record. The engine runs the preflight of the script's kind, then its steps in order. Steps collect
+ * shares through quorum/, unseal through unseal/, rotate through rotation/, and reach remote custodians through remote/.
+ * A resumed ceremony reads all its state from the record and the servers.
  */
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-/** Everything a ceremony runs with, beside its script and its record. */
+/** Everything a ceremony needs besides its script and its record. */
 export interface CeremonyEnvironment extends Omit<CeremonyContext, 'folder' | 'events' | 'record'> {
   readonly quorate: { readonly version: string; readonly build: string };
-  /** Findings that may fail, with the reason that the record keeps. */
+  /** Codes of the checks that may fail, each with the reason to record. */
   readonly accepted: ReadonlyMap<string, string>;
-  /** Asks the administrator a question with the answers yes and no; undefined without a terminal. */
+  /** Asks the administrator a yes/no question; undefined without a terminal. */
   readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
   /** Called before each step, for the printed script. */
   readonly onStep?: (number: number, step: CeremonyStep, steps: number) => void;
 }
 
-/** What a command prints as JSON. */
+/** The result that a command prints as JSON. */
 export interface CeremonyOutcome {
   readonly folder: string;
   readonly result: 'complete';
-  /** The SHA-256 of the record's last line, which people compare and sign. */
+  /** The SHA-256 of the record's last line, which participants compare and sign. */
   readonly head: string;
-  /** Those whom the record names, who can sign it. */
+  /** The participants named in the record, who can sign it. */
   readonly signers: readonly string[];
   readonly issued?: readonly IssuedShareSet[];
 }
@@ -77,9 +77,9 @@ interface StartOptions {
 }
 
 /**
- * Runs a script from its first step, in a new folder below `records`.
- * @throws QuorateError `preflight-failed` before anybody acted; whatever a step throws, after it was recorded.
- *   The ceremony can then be resumed from its folder.
+ * Runs a script from its first step, in a new folder under `records`.
+ * @throws QuorateError `preflight-failed` before any step runs. A step's error is recorded and rethrown, and the
+ * ceremony can then be resumed from its folder.
  */
 export async function startCeremony(
   loaded: LoadedCeremonyScript,
@@ -132,10 +132,10 @@ async function begin(
 }
 
 /**
- * Goes on with an interrupted ceremony: leaves out the steps that were begun before and whose `done`, asked of the
- * servers, is true. What was interrupted before the first step is checked again from the start; of one that is complete
- * nothing is done again.
- * @throws QuorateError `record-invalid`, `ceremony-locked` when it is under way on this machine, and as `startCeremony`.
+ * Resumes an interrupted ceremony, skipping steps that were started earlier and whose `done` is true according to the
+ * servers. If no step was started, the preflight runs again. For a completed ceremony, no step is repeated.
+ * @throws QuorateError `record-invalid`, `ceremony-locked` if it is already running on this machine, and as
+ * `startCeremony`.
  */
 export function resumeCeremony(
   loaded: LoadedCeremonyScript,
@@ -163,7 +163,7 @@ async function resume(
       );
     }
     if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
-      // Whoever was interrupted after this learns here that it was enough.
+      // The ceremony was interrupted after it closed: finalise the folder and report success.
       if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
       return buildOutcome(folder, recorder);
     }
@@ -184,9 +184,9 @@ async function execute(
 ): Promise<CeremonyOutcome> {
   const { kind } = loaded;
   const script = addRosterSshKeys(loaded.script, setting.roster);
-  // Of the sessions before this one.
+  // Steps started in earlier sessions.
   const begun = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
-  // Once it has begun, keys are judged as on the day that the ceremony was opened.
+  // Once a step has started, key validity is evaluated as of the day the ceremony was opened.
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
   const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
@@ -220,11 +220,12 @@ async function execute(
       ...warnOfPodsWithoutTls(setting.cluster.peers),
       ...(await kind.preflight(script, setting, keys)),
     ];
-    // Once, and before the offers to take over the lock or to cancel an operation.
+    // Runs only once, before the offers to take over the lock or to cancel an operation.
     remoteFindings ??= await preflightRemote(run, { kind, script }, own);
     return [...own, ...remoteFindings];
   };
-  // Later the cluster is no longer what a preflight wants to see, and what was begun must come to its end.
+  // Skip the preflight once a step has started: the cluster's state has changed, and the ceremony must be able to
+  // finish.
   const seen = begun.size === 0 ? await runPreflightAndResolveConflicts(run, accepted, look) : findings;
   const failed = await recordFindings(recorder, seen, accepted);
   if (begun.size === 0 && failed.length > 0) throw preflightFailedError(failed);
@@ -235,7 +236,7 @@ async function execute(
     const acts = script.people.filter(({ before }) => before === step.id);
     const guarded = step.guard?.bind(step, run) ?? ((work: () => Promise<void>) => work());
     if (begun.has(step.id) && (await step.done(run))) {
-      // Somebody left in the middle of them.
+      // Complete the manual steps that an earlier session left unfinished.
       await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(acts, recorder.lines)));
       await recorder.append({
         event: 'step.skipped',
@@ -290,10 +291,10 @@ async function preflightRemote(
   return confirmProceedWithoutCustodianTokens(found, people, confirm);
 }
 
-/** Events of what a server keeps, whatever is cancelled afterwards. */
+/** Events whose effect on a server persists even if the operation is cancelled later. */
 const PERSISTENT_EVENTS = new Set<string>(['share.issued', 'share.accepted', 'write', 'token.revoked']);
 
-/** Records what stopped a ceremony, so that the record never just ends. */
+/** Runs `work` and records any error that stops it, so that the record never ends without an explanation. */
 async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -307,11 +308,11 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
         message: known?.message.slice(0, 400) ?? code,
         ...(error instanceof PromptCancelledError ? { asking: true } : {}),
       })
-      // The text may look like a secret to the record's schema: the code alone is always safe.
+      // The record's schema may mistake the message for a secret. The code alone is always safe.
       .catch(() => recorder.append({ event: 'error', code, message: code }))
       .catch(() => undefined);
     if (known === undefined && code === 'cancelled') throw new QuorateError('cancelled', 'interrupted');
-    // That status promises that nothing was sent.
+    // The usage exit status promises that nothing was sent.
     if (known?.exit === EXIT.usage && recorder.lines.some(({ event }) => PERSISTENT_EVENTS.has(event))) {
       throw known.endingWith(EXIT.refused);
     }
@@ -319,7 +320,7 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
   }
 }
 
-/** For the operations of this ceremony, as it comes to know their nonces. */
+/** Records the audit HMACs of a nonce or accessor as soon as an event contains it. */
 async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
   const text = extractAuditHmacInput(event);
   // A root-token ceremony without a login records the HMACs with its root token.
@@ -341,7 +342,7 @@ function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): Ceremo
   return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines) };
 }
 
-/** The files that the record speaks of. */
+/** Lists the output files that the record refers to. */
 function outputNames(recorder: CeremonyRecorder): readonly string[] {
   const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
   return [CEREMONY_SCRIPT_FILE, ...new Set(files)];

@@ -5,8 +5,8 @@ import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
 import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
 
 /**
- * People who were waited for have gone. What this ceremony has under way on the servers is cancelled on every peer, so
- * that no share given so far lies in a server's memory, and it is said who gave one.
+ * Handles an input timeout: records who submitted a share, and cancels this ceremony's operations on every peer so that
+ * no submitted share stays in a server's memory. Cancels nothing if a rotation's outcome is unknown.
  */
 export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promise<void> {
   const unsettled = getCurrentRotationAttempt(run.events)?.isUnsettled === true;
@@ -20,13 +20,13 @@ export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promis
   try {
     await cancelStaleKeyOperations(run, { tolerate: true, ownOnly: true });
   } catch (error) {
-    // The error that led here says more; a resume sweeps again.
+    // The original error is more informative, and a resume retries the cleanup.
     if (!isQuorateError(error)) throw error;
     run.people.say(`Could not clean up: ${error.message}. Resume the ceremony to retry.`);
   }
 }
 
-/** Who gave a share before the others went. */
+/** Reports and records an input timeout, naming the custodians who had submitted a share. */
 export async function recordInputTimeout(run: CeremonyContext, decision: string): Promise<void> {
   const givers = new Set(filterRecordLines(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
   const given = givers.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...givers].join(', ')}`;

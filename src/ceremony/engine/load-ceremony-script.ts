@@ -9,19 +9,19 @@ import type { BaseCeremonyScript, Custodian } from './ceremony-script-schema.ts'
 import type { CeremonyDependencies } from './ceremony-dependencies.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
 
-/** A script that was read and checked, with the kind that runs it. */
+/** A parsed and validated script, with the kind that runs it. */
 export interface LoadedCeremonyScript {
   readonly kind: CeremonyKind;
   readonly script: BaseCeremonyScript;
-  /** The file's text, byte for byte what reviewers approved. */
+  /** The file's exact text, as the reviewers approved it. */
   readonly text: string;
 }
 
 const head = v.object({ ceremony: v.string() });
 
 /**
- * Reads a script's text against the schema of its kind, and the kind's own rules.
- * @throws QuorateError `document-invalid` with every fault; `usage` for an unknown kind.
+ * Parses a script and validates it against its kind's schema and rules.
+ * @throws QuorateError `document-invalid` listing every error; `usage` for an unknown kind.
  */
 export async function loadCeremonyScript(text: string, file: string): Promise<LoadedCeremonyScript> {
   const { ceremony } = parseYamlDocument(text, head, { file });
@@ -43,7 +43,9 @@ export async function loadCeremonyScript(text: string, file: string): Promise<Lo
   return { kind, script, text };
 }
 
-/** The OpenPGP keys that the script names, checked; `folder` is the script's. */
+/**
+ * Loads and checks the OpenPGP keys that the script names, relative to `folder`, and checks for SSH key placeholders.
+ */
 export async function checkCeremonyScriptPublicKeys(
   script: BaseCeremonyScript,
   folder: string,
@@ -59,10 +61,12 @@ export async function checkCeremonyScriptPublicKeys(
   return { keys, findings: [...findings, ...checkNoPlaceholderSshKeys(script)] };
 }
 
-/** What `ceremony new` writes where people have to put in their own SSH key's fingerprint. */
+/** The placeholder that `ceremony new` writes for an SSH key fingerprint. */
 const EXAMPLE_SSH = /^SHA256:A{40}/;
 
-/** The fingerprints that a template brought along: left as they are, they would be found when people sign, after the ceremony. */
+/**
+ * Checks for leftover placeholder fingerprints, which would otherwise only be noticed at signing, after the ceremony.
+ */
 export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
   const people = [script.administrator, ...listCeremonyScriptCustodians(script), ...script.witnesses];
   const names = people.flatMap((one) =>
@@ -79,14 +83,14 @@ export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): Preflight
       ];
 }
 
-/** The custodians of a script whose kind has them. */
+/** Returns the script's custodians, or an empty list if its kind has none. */
 export function listCeremonyScriptCustodians(script: object): readonly Custodian[] {
   return (script as { custodians?: readonly Custodian[] }).custodians ?? [];
 }
 
 /**
- * The script with the SSH keys that the roster has of its custodians, where it names none: a person who gets a new share
- * keeps the key that they sign with.
+ * Returns the script with its custodians' missing SSH keys filled in from the roster: a custodian who receives a new
+ * share keeps their signing key.
  */
 export function addRosterSshKeys<S extends object>(script: S, roster: Roster | undefined): S {
   const custodians = listCeremonyScriptCustodians(script);

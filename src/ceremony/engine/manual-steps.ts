@@ -5,10 +5,10 @@ import type { RecordLine, RecordEventByName } from '../record/events.ts';
 import type { BaseCeremonyScript } from './ceremony-script-schema.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
-/** What a script has people do before a step. */
+/** A manual step that a script requires before a ceremony step. */
 type ScriptedManualStep = BaseCeremonyScript['people'][number];
 
-/** Those that somebody left in the middle of. */
+/** Returns the manual steps that are not in the record yet, because a session was interrupted. */
 export function findUnrecordedManualSteps(
   acts: readonly ScriptedManualStep[],
   lines: readonly RecordLine[],
@@ -16,7 +16,7 @@ export function findUnrecordedManualSteps(
   return acts.filter(({ say }) => !lines.some((line) => line.event === 'people' && line.say === say));
 }
 
-/** Has people do something and write something down, which the record keeps. */
+/** Prompts the participants for a manual step, and records it with their answers. */
 export async function performManualStep(
   run: CeremonyContext,
   say: string,
@@ -27,14 +27,14 @@ export async function performManualStep(
   return written;
 }
 
-/** Says something that the record keeps too. */
+/** Prints a note and adds it to the record. */
 export async function recordAndShowNote(run: CeremonyContext, text: string): Promise<void> {
   await run.record({ event: 'note', text: text.slice(0, 390) });
   run.people.say(`  ${text}`);
 }
 
 /**
- * Has people do it, and records what they say. An objection stops the ceremony, unless somebody decides otherwise.
+ * Prompts for each manual step and records the answers. An objection stops the ceremony unless it is overruled.
  * @throws QuorateError `cancelled`.
  */
 export async function runScriptedManualSteps(
@@ -51,17 +51,20 @@ export async function runScriptedManualSteps(
   }
 }
 
-/** Whether a field to write down is for objections. */
+/** Reports whether a prompt's field asks for objections. */
 export const isPromptForObjections = (field: string): boolean => /\bobjections?\b/i.test(field);
 
-/** How people say that there is none; what is not understood is taken for an objection, and asked about. */
+/** Answers that mean "no objection". Any other answer is treated as an objection, and the administrator is prompted. */
 const NO_OBJECTION =
   /^(?:\W*|(?:no|none|nobody|nothing|nil|no one|n\/?a|0|without)(?: (?:objections?|objects|objected))?)[.!]?$/i;
 
 const EXPECTED_ANSWER = 'no objection';
 const MAX_DECISION_CHARS = 390;
 
-/** The objection is read back. Without a typed yes, a reason and a name the ceremony stops, and can be resumed. */
+/**
+ * Shows the objection and offers to overrule it, which needs a typed confirmation and a reason. Otherwise the ceremony
+ * stops, and can be resumed.
+ */
 async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript, objection: string): Promise<void> {
   const administrator = script.administrator?.name ?? 'the administrator';
   run.people.say(`An objection was made: “${objection}”`);
@@ -87,7 +90,10 @@ async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript
   }
   const decision = 'the ceremony stops here';
   await run.record({ event: 'exception', expected: EXPECTED_ANSWER, happened: objection, decision, by: administrator });
-  throw new QuorateError('cancelled', 'the ceremony was stopped by an objection before the step began');
+  throw new QuorateError(
+    'cancelled',
+    "the ceremony was stopped by a participant's objection, before the next step began",
+  );
 }
 
 const REASON_FIELD = 'reason';

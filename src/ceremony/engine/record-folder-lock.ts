@@ -3,20 +3,22 @@ import { QuorateError } from '../../core/errors.ts';
 import { withFileLock, readLockState } from '../../core/files/file-lock.ts';
 
 /**
- * Runs one session of the ceremony in `folder`, while no other process of this machine runs one: both would write the
- * same record and give shares to the same operation. The files of the lock are hidden, and beside the folder, whose own
- * files an auditor counts.
- * @throws QuorateError `ceremony-locked`; whatever `work` throws.
+ * Runs one session of the ceremony in `folder`, excluding other processes on this machine: two would write the same
+ * record and submit shares to the same operation. The lock files are hidden and outside the folder, because an auditor
+ * accounts for every file in it.
+ * @throws QuorateError `ceremony-locked`; any error from `work`.
  */
 export function withRecordFolderLock<T>(folder: string, work: () => Promise<T>): Promise<T> {
   return withFileLock(getRecordLockPath(folder), { patience: 0, busy }, work);
 }
 
-/** Whether a process of this machine runs the ceremony in `folder`, or the last one that did was killed. */
+/**
+ * Reports whether a process on this machine is running the ceremony in `folder`, or the last such process was killed.
+ */
 export const readRecordFolderLockState = (folder: string): ReturnType<typeof readLockState> =>
   readLockState(getRecordLockPath(folder));
 
-/** The name is that of all releases, which may run beside this one. */
+/** Returns the lock's path. The name must stay the same across releases, which may run side by side. */
 const getRecordLockPath = (folder: string): string => join(dirname(folder), `.${basename(folder)}.sitting`);
 
 function busy(): QuorateError {

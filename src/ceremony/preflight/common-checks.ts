@@ -10,9 +10,9 @@ import { checkNoPendingOperations } from '../rotation/pending-key-operations.ts'
 import { rethrowUnexpected } from '../../core/errors.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
-/** Findings that every kind shares, from one survey of the peers. */
+/** Preflight checks common to all kinds, based on one status query of the peers. */
 
-/** Every peer answers. */
+/** Checks that every peer responds. */
 export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const lost = surveys.filter((survey) => survey.state === 'unreachable');
   if (lost.length === 0) {
@@ -28,7 +28,7 @@ export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFi
   }));
 }
 
-/** States that the user has accepted pods without TLS. */
+/** Returns a notice if the user has accepted pods without TLS. */
 export function warnOfPodsWithoutTls(peers: readonly Peer[]): PreflightFinding[] {
   const isPlaintext = peers.some(({ address, settings }) => settings.pod !== undefined && address.startsWith('http:'));
   return isPlaintext ? [preflightNotice('plaintext', POD_PLAINTEXT_NOTICE)] : [];
@@ -44,7 +44,7 @@ export function chooseUnreachablePeerHint(surveys: readonly PeerStatus[], otherw
   return specific?.fault?.hint ?? otherwise;
 }
 
-/** All peers that answer run the same flavour and version. */
+/** Checks that all responding peers run the same product and version. */
 export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const versions = new Set(
     surveys.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
@@ -71,7 +71,7 @@ export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFindi
       ];
 }
 
-/** The peers' clocks agree with this machine's, and so with each other. */
+/** Checks that the peers' clocks agree with this machine's, and therefore with each other. */
 export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyPolicy): PreflightFinding[] {
   const limit = policy['largest-clock-skew-seconds'] * 1000;
   const silent = surveys.filter(({ health }) => health !== undefined && health.serverTime === undefined);
@@ -101,7 +101,7 @@ export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyP
   );
 }
 
-/** n and threshold are within what the policy in quorate.yaml allows. */
+/** Checks that the threshold meets the policy's minimum in quorate.yaml. */
 export function checkThresholdPolicy(shares: number, threshold: number, policy: CeremonyPolicy): PreflightFinding[] {
   const smallest = policy['smallest-threshold'];
   return threshold >= smallest
@@ -118,9 +118,9 @@ export function checkThresholdPolicy(shares: number, threshold: number, policy: 
 const LEADER_CHECK_ROUNDS = 3;
 
 /**
- * What a ceremony on an unsealed cluster wants to find, seen with the administrator's login on the active peer: the
- * lock free, nothing under way on any peer, and whatever `more` looks at. Without a leader or a login that is the
- * finding. Changes nothing.
+ * Runs the checks for an unsealed cluster with the administrator's token on the active node: the lock is free, no peer
+ * has an operation in progress, and the checks in `more` pass. A missing active node or a failed login is returned as
+ * the only finding. Changes nothing.
  */
 export async function runAuthenticatedChecks(
   run: PreflightContext,
@@ -160,7 +160,7 @@ export async function checkSingleLeader(run: PreflightContext): Promise<Prefligh
   await waitForActivePeer(run, hasUnsealedStandby);
   const seen = new Set<string>();
   for (let look = 0; look < LEADER_CHECK_ROUNDS; look += 1) {
-    // By a connection that is kept a load balancer would look like the peer that it chose.
+    // Over a kept-alive connection, a load balancer would be indistinguishable from the peer that it chose.
     for (const peer of run.cluster.peers) peer.reconnect();
     const surveys = await fetchClusterStatus(run);
     const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);

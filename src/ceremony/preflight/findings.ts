@@ -5,19 +5,24 @@ import type { CeremonyRecorder } from '../record/recorder.ts';
 import { type Finding as CheckFinding, isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
-/** What was accepted so far, by the record of all sessions: resuming does not ask for it again. */
+/**
+ * Returns the checks overridden in any session of the record, with their reasons, so that a resume does not ask again.
+ */
 export function readOverriddenChecks(lines: readonly RecordLine[]): ReadonlyMap<string, string> {
   return new Map(
     lines.flatMap((one) => (one.event === 'check' && one.accepted !== undefined ? [[one.code, one.accepted]] : [])),
   );
 }
 
-/** Whether this finding failed, and was accepted with a reason that the record keeps. */
+/** Reports whether this check failed and was accepted with a recorded reason. */
 export function isFailedCheckOverridden({ events }: { readonly events: readonly RecordLine[] }, code: string): boolean {
   return findRecordedChecks(events, code).some(({ ok, accepted }) => !ok && accepted !== undefined);
 }
 
-/** Records every finding. @returns those that fail and were not accepted. */
+/**
+ * Records every finding.
+ * @returns the failed findings that were not accepted.
+ */
 export async function recordFindings(
   recorder: CeremonyRecorder,
   findings: readonly PreflightFinding[],
@@ -34,7 +39,7 @@ export async function recordFindings(
   return findings.filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
 }
 
-/** The findings for people, where a ceremony that has begun goes on with them. */
+/** Formats failed findings for a ceremony that has already started and continues despite them. */
 export function formatFailedFindings(failed: readonly PreflightFinding[]): readonly string[] {
   if (failed.length === 0) return [];
   return [
@@ -47,11 +52,11 @@ function formatFinding({ code, message, fix }: PreflightFinding): string {
   return `${code}: ${message}${fix === undefined ? '' : `. ${fix}`}`;
 }
 
-/** Findings as the faults of an error, each with its mend. */
+/** Converts findings to error details, each with its fix. */
 export const findingsToErrorDetails = (unfit: readonly PreflightFinding[]): readonly DocumentIssue[] =>
   unfit.map((one) => ({ message: formatFinding(one) }));
 
-/** The error for findings that stop a ceremony. */
+/** Builds the error for findings that stop a ceremony. */
 export function preflightFailedError(unfit: readonly PreflightFinding[]): QuorateError {
   return new QuorateError(
     unfit.find(({ error }) => error !== undefined)?.error ?? 'preflight-failed',
@@ -80,7 +85,7 @@ export function serialisePreflightFinding(
   return { code, ok: !isErrorFinding(finding), finding: message, ...omitUndefined({ mend: fix }) };
 }
 
-/** As long as the record takes it. */
+/** Fits the record's length limit. */
 const MAX_FINDING_CHARS = 390;
 
 export const passedCheck = (code: string, message: string): PreflightFinding => ({

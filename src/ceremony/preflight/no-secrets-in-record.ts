@@ -6,10 +6,10 @@ import { mayContainSecret } from '../../core/secret-detection.ts';
 import type { BaseCeremonyScript } from '../engine/ceremony-script-schema.ts';
 
 /**
- * Refuses what the record would not take when it is too late: the names and addresses of peers, and where a snapshot
- * goes. What the script alone can tell was looked at when it was read.
- * @param folder the ceremony's, beside which snapshots go where the script names no other place.
- * @throws QuorateError `usage`, which repeats nothing of it.
+ * Rejects, before the ceremony starts, settings that the record would reject later: peer names, peer addresses and the
+ * snapshot folder. Values in the script were already checked when it was loaded.
+ * @param folder the ceremony's folder. Snapshots are saved next to it unless the script names another location.
+ * @throws QuorateError `usage`, without the rejected value.
  */
 export function assertNoSecretsInRecordedSettings(
   script: BaseCeremonyScript,

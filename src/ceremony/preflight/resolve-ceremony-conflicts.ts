@@ -6,8 +6,8 @@ import type { PreflightFinding } from './findings.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /**
- * Where nothing but the lock of another ceremony, or operations under way, stops this one, people are asked whether that
- * is over. What was killed on this machine is known to be.
+ * Runs the preflight. If only another ceremony's lock or operations in progress block it, asks the administrator
+ * whether those were abandoned. A ceremony that was killed on this machine needs no confirmation.
  */
 export async function runPreflightAndResolveConflicts(
   run: CeremonyContext,
@@ -27,7 +27,7 @@ export async function runPreflightAndResolveConflicts(
   return failed().length > 0 && (await offerToCancelKeyOperations(run)) ? look() : findings;
 }
 
-/** Whether a finding stops the ceremony, whatever is answered at the terminal. */
+/** Reports whether a finding stops the ceremony regardless of any answer at the terminal. */
 export function hasBlockingFinding(
   findings: readonly PreflightFinding[],
   accepted: ReadonlyMap<string, string>,

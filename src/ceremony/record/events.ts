@@ -4,14 +4,14 @@ import { mayContainSecret, pathContainsSecret } from '../../core/secret-detectio
 import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hmacs.ts';
 
 /**
- * The closed schema of a record's events. What is not named here cannot be written, so that a share, a token,
- * a PIN or an OTP has no place. Text that people typed goes through `freeText`, which refuses what looks like one.
+ * The closed schema of a record's events. Unlisted fields cannot be written, so there is no field for a share, token,
+ * PIN or OTP. Typed text goes through `freeText`, which rejects text that looks like a share or a token.
  */
 
 const containsNoSecret = v.check((text: string) => !mayContainSecret(text), 'must not contain a share or a token');
 const oneLine = v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, 'must not contain control characters');
 
-/** An address, a path of the API, a file's path: innocent unless a whole share or token is in it. */
+/** An address, API path or file path. It is rejected only if it contains a complete share or token. */
 const place = v.pipe(
   v.string(),
   v.minLength(1),
@@ -19,26 +19,28 @@ const place = v.pipe(
   oneLine,
   v.check((text) => !pathContainsSecret(text), 'must not contain a share or a token'),
 );
-/** Whether a record takes this as an address or a path. */
+/** Reports whether the record's schema accepts `text` as an address or a path. */
 export const isAddressOrPathSafeToRecord = (text: string): boolean => v.is(place, text);
-/** A name, an identifier. */
+/** A name or an identifier. */
 const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
 export const MAX_FREE_TEXT_LENGTH = 400;
-/** Words of people or servers: one line, bounded, nothing that could be a share or a token in it. */
+/**
+ * Text from a user or a server: a single line of limited length that contains nothing resembling a share or a token.
+ */
 const freeText = v.pipe(v.string(), v.maxLength(MAX_FREE_TEXT_LENGTH), oneLine, containsNoSecret);
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/));
-/** As audit devices write it (`sys/audit-hash`). */
+/** An HMAC in the format of audit devices (`sys/audit-hash`). */
 const hmac = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 const salt = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-/** Exactly as `Date.toISOString` writes it. */
+/** A timestamp in the exact format of `Date.toISOString`. */
 const utc = v.pipe(
   v.string(),
   v.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/),
   v.check((text) => !Number.isNaN(Date.parse(text)), 'invalid timestamp'),
 );
-/** A whole OpenPGP fingerprint (version 4: 40 hexadecimal digits, version 6: 64), blanks allowed. */
+/** A full OpenPGP fingerprint (40 hexadecimal digits for version 4, 64 for version 6). Spaces are allowed. */
 const pgp = v.pipe(
   v.string(),
   v.maxLength(100),
@@ -51,7 +53,7 @@ const value = v.union([freeText, digest, v.pipe(v.number(), v.finite()), v.boole
 const facts = v.record(v.pipe(v.string(), v.regex(/^[a-z][a-z0-9 _-]{0,60}$/i), containsNoSecret), value);
 const step = v.optional(line);
 const operation = v.picklist(['rotation', 'drill', 'root-token']);
-/** The quorate that wrote the record; its build is `source` when it ran from its source. */
+/** The quorate version that wrote the record. `build` is `source` if it ran from the source tree. */
 const program = v.strictObject({ version: line, build: v.union([digest, v.literal('source')]) });
 
 const EVENTS = {
@@ -140,7 +142,7 @@ const EVENTS = {
     nonce: v.optional(line),
   }),
   'share.refused': v.strictObject({ step, who: v.optional(line), reason: line, peer: v.optional(line) }),
-  /** What a custodian who was not in the room handed over: signed by their key, and kept as a file. */
+  /** A remote custodian's receipt, signed with their key and stored as a file. */
   'receipt': v.strictObject({ step, who: line, ssh, file: line, digest, answer: freeText }),
   'roster': v.strictObject({ step, generation: whole, file: line, digest }),
   'write': v.strictObject({ step, peer: line, request: place, fields: v.array(line), status: whole }),
@@ -157,37 +159,42 @@ const EVENTS = {
   'destroyed': v.strictObject({ step, what: freeText, how: freeText }),
   'snapshot': v.strictObject({ step, file: place, digest, size: whole }),
   'exception': v.strictObject({ step, expected: freeText, happened: freeText, decision: freeText, by: line }),
-  /** `asking`: somebody left at a question. */
+  /** `asking` is set if the user cancelled at a prompt. */
   'error': v.strictObject({ step, code: line, message: freeText, asking: v.optional(v.boolean()) }),
-  /** By these a resumed ceremony knows how far it got. Notes are for people alone. */
+  /** A resumed ceremony derives its progress from this and the following events. Notes are for human readers only. */
   'lock': v.strictObject({ step, state: v.picklist(['taken', 'uncertain', 'released', 'lost']) }),
-  /** Before the request, so that an operation whose reply was lost is known as this ceremony's. */
+  /** Written before the request, so that an operation whose response was lost can be attributed to this ceremony. */
   'operation.starting': v.strictObject({ step, operation }),
-  /** Somebody else had one under way: what is found later is theirs. */
+  /** Another client had an operation in progress, so an operation that is found later belongs to that client. */
   'operation.not-started': v.strictObject({ step, operation }),
-  /** A peer that leads was asked, and holds the operation with this nonce no more. */
+  /** The active node reported that it no longer has the operation with this nonce. */
   'operation.gone': v.strictObject({ step, peer: line, nonce: line }),
   /** Written before an operation is started as a test. `capability.proved` follows when it is cancelled. */
   'capability.testing': v.strictObject({
     step,
     purpose: v.picklist(['rotate-root-key', 'rotate-recovery-key', 'generate-root']),
   }),
-  /** A new share, before it is given to the verification with this nonce. */
+  /** Written before a new share is submitted to the verification with this nonce. */
   'share.offered': v.strictObject({ step, x: coordinate, nonce: line }),
-  /** Before the share that may complete the operation: from here on only a plain answer says what is so. */
+  /**
+   * Written before the share that may complete the operation. From here on, only a definite response settles the
+   * outcome.
+   */
   'last-share.sending': v.strictObject({ step, operation }),
-  /** What was announced by that has had no effect, or has none any more. */
+  /** The share announced by `last-share.sending` had no effect, or no longer has any. */
   'last-share.void': v.strictObject({
     step,
     operation,
     reason: v.picklist(['refused', 'not given', 'no token alive']),
   }),
-  /** A root key was written anew, and nothing shows that a quorum wanted it: the shares are given again. */
+  /**
+   * The root key was rewritten, but there is no proof that a quorum authorised it: the shares must be submitted again.
+   */
   'quorum.unproved': v.strictObject({ step }),
   /**
-   * What the server's audit devices write in place of a nonce, or of a root token's accessor, by the name of the device;
-   * and why some or all are missing. With `of: 'reply'`, the HMACs are of the reply that started the operation with this
-   * nonce, which Vault 2 logs in place of the nonce.
+   * The audit devices' HMACs of a nonce or of a root token's accessor, by device name, and the reason if some or all
+   * are missing. With `of: 'reply'`, they are HMACs of the response that started the operation with this nonce, which
+   * Vault 2 logs in place of the nonce.
    */
   'audit.hashes': v.strictObject({
     step,
@@ -197,7 +204,7 @@ const EVENTS = {
     hashes: v.record(line, hmac),
     missing: v.optional(v.picklist(['no audit device', 'no login', 'denied', 'no answer'])),
   }),
-  /** An action of the plan, counted from 1. */
+  /** A completed action of the plan, numbered from 1. */
   'plan.done': v.strictObject({ step, action: whole }),
   'tickets.bound': v.strictObject({ step, meaning: v.optional(freeText) }),
   'note': v.strictObject({ step, text: freeText }),
@@ -210,7 +217,7 @@ const EVENTS = {
 
 export type RecordEventName = keyof typeof EVENTS;
 
-/** What a caller gives to `append` for one event: its name and its own fields. */
+/** The input to `append`: an event's name and fields, without the envelope. */
 export type RecordEvent = {
   [N in RecordEventName]: { readonly event: N } & v.InferInput<(typeof EVENTS)[N]>;
 }[RecordEventName];
@@ -226,17 +233,17 @@ const ENVELOPE = {
 
 /** One line of a record: the event in its envelope. */
 export type RecordLine = RecordEvent & {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly seq: number;
   readonly time: string;
-  /** `sha256:` of the bytes of the line before, without its newline; `none` in the first. */
+  /** The `sha256:` digest of the previous line, without its newline; `none` in the first line. */
   readonly prev: string;
   readonly mode?: 'REHEARSAL';
 };
 
 export type RecordLineByEventName<N extends RecordEventName> = Extract<RecordLine, { readonly event: N }>;
 
-/** The lines of some events, in their order. */
+/** Returns the lines with the given event names, in order. */
 export function filterRecordLines<L extends RecordEvent, N extends RecordEventName>(
   lines: readonly L[],
   ...names: readonly N[]
@@ -246,7 +253,10 @@ export function filterRecordLines<L extends RecordEvent, N extends RecordEventNa
   );
 }
 
-/** The line that a record begins with. @throws QuorateError `record-invalid` when these lines begin otherwise. */
+/**
+ * Returns the record's opening line.
+ * @throws QuorateError `record-invalid` if the first line is another event.
+ */
 export function getCeremonyOpenedEvent([first]: readonly RecordLine[]): RecordLineByEventName<'ceremony.opened'> {
   if (first?.event === 'ceremony.opened') return first;
   throw new QuorateError('record-invalid', 'the record does not begin with a ceremony.opened event', {
@@ -254,7 +264,7 @@ export function getCeremonyOpenedEvent([first]: readonly RecordLine[]): RecordLi
   });
 }
 
-/** The checks with this code, in their order. */
+/** Returns the recorded checks with this code, in order. */
 export function findRecordedChecks(
   lines: readonly RecordLine[],
   code: string,
@@ -264,13 +274,13 @@ export function findRecordedChecks(
 
 const compiled = new Map<string, v.GenericSchema<RecordLine>>();
 
-/** The valibot schema of one whole line (envelope and event), by event name; made once for each name. */
+/** Returns the valibot schema of a whole line (envelope and event) for an event name. Schemas are cached. */
 export function getRecordLineSchema(name: string): v.GenericSchema<RecordLine> | undefined {
   if (!Object.hasOwn(EVENTS, name)) return undefined;
   const known = compiled.get(name);
   if (known !== undefined) return known;
   const schema = v.strictObject({ ...ENVELOPE, event: v.literal(name), ...EVENTS[name as RecordEventName].entries });
-  // The entries are those of the event that `name` names, which the compiler cannot follow.
+  // The compiler cannot infer that the entries belong to the event `name`.
   const typed = schema as unknown as v.GenericSchema<RecordLine>;
   compiled.set(name, typed);
   return typed;

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 
-/** The names in a ceremony's folder that quorate itself gives. */
+/** Fixed file names in a ceremony's folder. */
 export const RECORD_FILE = 'record.jsonl';
 export const CEREMONY_SCRIPT_FILE = 'script.yaml';
 export const REPORT_FILE = 'report.html';
@@ -13,7 +13,7 @@ export const CHECKSUMS_FILE = 'SHA256SUMS';
 export const VERIFY_INSTRUCTIONS_FILE = 'CHECK.txt';
 export const SIGNATURES_FOLDER = 'signatures';
 
-/** A path below the folder, which `sha256sum -c` and a shell take as it is: no `..`, no start with a dash or a dot. */
+/** A relative path that `sha256sum -c` and a shell accept unchanged: no `..`, and no leading dash or dot. */
 const SAFE = /^[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*(?:\/[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*)*$/u;
 
 export interface RecordLocation {
@@ -21,7 +21,10 @@ export interface RecordLocation {
   readonly record: string;
 }
 
-/** Where the record is that a person names by its folder or its file. @throws QuorateError `file-missing`. */
+/**
+ * Locates a record, given the path of its folder or its file.
+ * @throws QuorateError `file-missing`.
+ */
 export async function locateRecord(path: string): Promise<RecordLocation> {
   const found = await stat(path).catch((error: unknown) => {
     throw toFileError(path, error);
@@ -35,7 +38,7 @@ export function isSafeRelativePath(name: string): boolean {
 }
 
 /**
- * The digest (`sha256:` and hexadecimal) of a file of the folder.
+ * Returns the digest (`sha256:` and hexadecimal) of a file in the folder.
  * @throws QuorateError `file-missing`, `file-invalid` (a link, a folder, an unsafe name).
  */
 export async function hashRecordFile(folder: string, name: string): Promise<string> {
@@ -55,7 +58,9 @@ export async function hashRecordFile(folder: string, name: string): Promise<stri
   }
 }
 
-/** Every entry below the folder that is not a folder, by name, sorted; without signatures, which come later, and the sums. */
+/**
+ * Lists all non-directory entries under the folder, sorted. Omits SHA256SUMS and the signatures, which are added later.
+ */
 export async function listRecordFiles(folder: string): Promise<readonly string[]> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch((error: unknown) => {
     throw toFileError(folder, error);

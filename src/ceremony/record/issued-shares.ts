@@ -1,18 +1,18 @@
 import { posix } from 'node:path';
 import { findRecordedChecks, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 
-/** The shares that a ceremony issued together: a rotation that starts anew issues others, into a folder of their own. */
+/** The shares that a ceremony issued together. A restarted rotation issues another set, into a separate folder. */
 export interface IssuedShareSet {
-  /** Below the ceremony's folder. */
+  /** Path relative to the ceremony's folder. */
   readonly folder: string;
-  /** `void` shares are no shares of the cluster, and never were; of `pending` ones it is not known yet. */
+  /** `void` shares never became valid for the cluster. For `pending` shares, the outcome is not known yet. */
   readonly state: 'valid' | 'void' | 'pending';
 }
 
-/** Says in the record which shares of a rotation are live. */
+/** Code of the check that records which share set is valid after a rotation. */
 export const VALID_SHARES_CHECK_CODE = 'live-set';
 
-/** The sets in the order in which they were issued. */
+/** Lists the share sets in the order in which they were issued. */
 export function listIssuedShareSets(lines: readonly RecordLine[]): readonly IssuedShareSet[] {
   const folders = [...new Set(filterRecordLines(lines, 'share.issued').map(folderOf))];
   const last = lines.findLastIndex(({ event }) => event === 'share.issued');
@@ -22,13 +22,13 @@ export function listIssuedShareSets(lines: readonly RecordLine[]): readonly Issu
   return folders.map((folder, index) => ({ folder, state: index < folders.length - 1 ? 'void' : newest }));
 }
 
-/** For the outcome of a ceremony: nothing where it issued nothing. */
+/** Returns the `issued` field of a ceremony's outcome, or an empty object if no shares were issued. */
 export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly issued?: readonly IssuedShareSet[] } {
   const issued = listIssuedShareSets(lines);
   return issued.length === 0 ? {} : { issued };
 }
 
-/** The set that an event belongs to: the one that was issued last before it. */
+/** Returns the folder of the share set that an event belongs to: the last set issued before line `seq`. */
 export function findSharesLastIssuedBeforeEvent(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)

@@ -1,8 +1,8 @@
 import type { RecordEvent, RecordLine } from './events.ts';
 
 /*
- * The released version kept the state of a ceremony in the text of notes. Here alone are these read, so that a ceremony
- * which it began can be resumed. A record itself stays as it was written.
+ * Earlier releases stored a ceremony's state in the text of notes. Only this module parses those notes, so that a
+ * ceremony started by such a release can be resumed. The record file itself is never rewritten.
  */
 
 type Typed = RecordEvent & { readonly event: Exclude<RecordEvent['event'], 'note'> };
@@ -68,7 +68,7 @@ const NOTES: readonly (readonly [RegExp, (groups: Readonly<Record<string, string
   [/^custodians have tickets for this ceremony: /, () => ({ event: 'tickets.bound' })],
 ];
 
-/** The line as this version would have written it. */
+/** Converts a line from an earlier release to the current event format. */
 export function upgradeLegacyLine(line: RecordLine): RecordLine {
   if (line.event === 'error' && line.message === 'cancelled at a prompt') return { ...line, asking: true };
   if (line.event === 'people' && line.say.startsWith('Take a snapshot of the storage')) {

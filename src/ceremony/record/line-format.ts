@@ -5,10 +5,10 @@ import { type RecordLine, getRecordLineSchema } from './events.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 
-/** What `prev` says in the first line. */
+/** The value of `prev` in the first line. */
 export const FIRST_LINE_PREVIOUS_HASH = 'none';
 
-/** `sha256:` and the hexadecimal SHA-256 of `bytes`. */
+/** Returns `sha256:` followed by the hexadecimal SHA-256 of `bytes`. */
 export function sha256(bytes: Uint8Array | string): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
@@ -17,7 +17,7 @@ type CheckedLine =
   | { readonly ok: true; readonly line: RecordLine }
   | { readonly ok: false; readonly faults: readonly string[] };
 
-/** Checks a line against the closed schema of its event. Faults name fields and never quote a value. */
+/** Validates a line against the closed schema of its event. Error messages name fields and never quote a value. */
 export function validateRecordLine(value: unknown): CheckedLine {
   const name: unknown = isRecord(value) ? value['event'] : undefined;
   const schema = typeof name === 'string' ? getRecordLineSchema(name) : undefined;
@@ -27,8 +27,8 @@ export function validateRecordLine(value: unknown): CheckedLine {
 }
 
 /**
- * The canonical JSON (RFC 8785) of what a schema has checked: the same value gives the same bytes, whatever the order of its
- * keys. Members that are undefined are left out.
+ * Returns the canonical JSON (RFC 8785) of a validated value: the bytes do not depend on key order. Undefined members
+ * are omitted.
  */
 export function canonicalJson(value: object): string {
   return serialise(value) ?? '';
@@ -38,7 +38,7 @@ function describe(issue: v.BaseIssue<unknown>): string {
   return `${place(issue)}: ${reason(issue)}`;
 }
 
-/** The path of a field, without keys that could themselves be a secret put in the wrong place. */
+/** Formats a field's path, masking keys that could be a misplaced secret. */
 function place(issue: v.BaseIssue<unknown>): string {
   const path = (issue.path ?? []).map(({ key }) => {
     const name = String(key);
@@ -47,7 +47,7 @@ function place(issue: v.BaseIssue<unknown>): string {
   return path.length === 0 ? 'the line' : path.join('.');
 }
 
-/** In words of our own, because valibot's messages quote what they received. */
+/** Describes an issue without using valibot's messages, which quote the received value. */
 function reason(issue: v.BaseIssue<unknown>): string {
   switch (issue.type) {
     case 'strict_object':

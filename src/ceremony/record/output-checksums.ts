@@ -26,7 +26,7 @@ const CHECK_TITLE = 'HOW TO CHECK THIS FOLDER WITHOUT QUORATE';
 const MAX_OUTPUT_BYTES = 64 << 20;
 
 /**
- * The digests of a ceremony's outputs for the `ceremony.closed` event: what the signatures bind.
+ * Returns the digests of a ceremony's outputs for the `ceremony.closed` event, through which the signatures cover them.
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
 export async function hashCeremonyOutputs(folder: string, names: readonly string[]): Promise<Record<string, string>> {
@@ -36,9 +36,9 @@ export async function hashCeremonyOutputs(folder: string, names: readonly string
 }
 
 /**
- * Writes report.html, CHECK.txt and, last, SHA256SUMS beside a closed record. Doing it again, after a crash between
- * them, completes what is there.
- * @throws QuorateError `record-invalid`, `file-exists` (one of them is there with other content), `file-invalid`.
+ * Writes report.html, CHECK.txt and, last, SHA256SUMS next to a closed record. After a crash, a second call completes
+ * the files.
+ * @throws QuorateError `record-invalid`, `file-exists` (a file exists with different content), `file-invalid`.
  */
 export async function finaliseRecordFolder(folder: string): Promise<void> {
   const { lines } = await readValidRecord(join(folder, RECORD_FILE));
@@ -54,15 +54,16 @@ export async function finaliseRecordFolder(folder: string): Promise<void> {
   await writeOnce(join(folder, CHECKSUMS_FILE), sums.join(''));
 }
 
-/** Whether `finaliseRecordFolder` came to its end: the list of all files, which it writes last, is there and whole. */
+/** Reports whether `finaliseRecordFolder` finished: SHA256SUMS, which it writes last, exists and is well-formed. */
 export async function isRecordFolderFinalised(folder: string): Promise<boolean> {
   const parsed = parseChecksums((await ignoreMissingFile(readTextFile(join(folder, CHECKSUMS_FILE)))) ?? '');
   return parsed.ok && parsed.sums.size > 0;
 }
 
 /**
- * Writes a file, keeps one that has the same content, and completes one that a crash cut short. What begins with `title`
- * is another version's, from before such a crash: it is written anew, since only the sums, which come last, make it stay.
+ * Writes a file, keeps an identical one, and completes one that a crash truncated. A different file that starts with
+ * `title` was left by another version before such a crash. It is replaced, because files are final only once SHA256SUMS
+ * exists.
  */
 async function writeOnce(path: string, text: string, title?: string): Promise<void> {
   const bytes = Buffer.from(text);
@@ -81,7 +82,7 @@ type Sums =
   | { readonly ok: true; readonly sums: ReadonlyMap<string, string> }
   | { readonly ok: false; readonly line: number; readonly message: string };
 
-/** Reads the text of a SHA256SUMS file: `sha256:` digests by name. */
+/** Parses a SHA256SUMS file into `sha256:` digests by file name. */
 export function parseChecksums(text: string): Sums {
   const sums = new Map<string, string>();
   const lines = text.split('\n');
@@ -115,7 +116,7 @@ grep -o 'hmac-sha256:[0-9a-f]*' record.jsonl | grep -F -f - "$YOUR_AUDIT_LOG"
 `;
 
 /**
- * How to check the folder with stock tools and without quorate, for people and for pasting into a shell.
+ * Renders CHECK.txt: instructions and shell commands for verifying the folder with standard tools, without quorate.
  * @throws QuorateError as `getCeremonyOpenedEvent`.
  */
 export function renderVerifyInstructions(lines: readonly RecordLine[]): string {
@@ -192,7 +193,7 @@ function hasHashes(lines: readonly RecordLine[]): boolean {
   return lines.some((line) => line.event === 'audit.hashes' && Object.keys(line.hashes).length > 0);
 }
 
-/** Where the shares are that the ceremony issued, and which of them are worth something. */
+/** Renders the section that lists the folders of issued shares and whether each set is valid. */
 function sharesText(lines: readonly RecordLine[]): string {
   const sets = listIssuedShareSets(lines);
   if (sets.length === 0) return '';

@@ -14,11 +14,11 @@ export const PARTICIPANT_ROLES = [
 export interface Participant {
   readonly name: string;
   readonly roles: readonly ParticipantRole[];
-  /** The fingerprints of the SSH keys that the record has for this person: none, one, or a contradiction. */
+  /** The fingerprints of this person's SSH keys in the record. More than one is an inconsistency. */
   readonly ssh: readonly string[];
 }
 
-/** The people of a record, one entry a name, in the order they were first named. */
+/** Lists a record's participants, one entry per name, in order of first appearance. */
 export function listParticipants(events: readonly RecordEvent[]): readonly Participant[] {
   const people = new Map<string, { roles: Set<ParticipantRole>; ssh: Set<string> }>();
   for (const event of events) {
@@ -36,8 +36,8 @@ export function findAdministrator(events: readonly RecordEvent[]): string | unde
 }
 
 /**
- * A person's name as a file name and as a principal in an allowed_signers file: `Dana Example` is `dana-example`.
- * Letters of every script stay; two names can collide, which signing and verifying refuse.
+ * Converts a name to a file name and allowed_signers principal: `Dana Example` becomes `dana-example`. Letters of all
+ * writing systems are kept. Two names can collide, which signing and verification reject.
  */
 export function toSignatureFileBaseName(name: string): string {
   return name

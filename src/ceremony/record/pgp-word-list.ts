@@ -1,7 +1,7 @@
 /**
- * The PGP word list (Juola and Zimmermann, 1995): two lists of 256 words, picked so that none sounds like another.
- * Bytes at even offsets take the words of two syllables, those at odd offsets the words of three, so that a word
- * left out, doubled or swapped is heard. The words are data that everybody must share: never translate or tidy them.
+ * The PGP word list (Juola and Zimmermann, 1995): two lists of 256 phonetically distinct words. Bytes at even offsets
+ * use the two-syllable words and bytes at odd offsets the three-syllable words, so that a listener notices an omitted,
+ * repeated or swapped word. The words are a shared standard: never translate or edit them.
  */
 const EVEN = `
   aardvark absurd accrue acme adrift adult afflict ahead aimless Algol allow alone ammo ancient apple artist assume
@@ -55,20 +55,22 @@ const ODD = `
 
 const DIGEST = /^(?:sha256:)?([0-9a-f]{64})$/;
 
-/** The words of `bytes`, one a byte. */
+/** Encodes `bytes` as words, one per byte. */
 export function bytesToPgpWords(bytes: Uint8Array): readonly string[] {
   return Array.from(bytes, (byte, offset) => (offset % 2 === 0 ? EVEN : ODD)[byte] ?? '');
 }
 
-/** The 32 words of a digest (`sha256:` and 64 hexadecimal digits, or these alone). None for `none` and other text. */
+/**
+ * Returns the 32 words of a SHA-256 digest, with or without the `sha256:` prefix. Returns no words for any other text.
+ */
 export function digestToPgpWords(digest: string): readonly string[] {
   const hex = DIGEST.exec(digest)?.[1];
   return hex === undefined ? [] : bytesToPgpWords(Buffer.from(hex, 'hex'));
 }
 
 /**
- * Whether what a person brings, be it hexadecimal digits or words, in any case and spacing, names all of `digest`.
- * A part of a digest is not enough.
+ * Reports whether user input, as hexadecimal digits or words in any case and spacing, matches all of `digest`. A
+ * partial digest does not match.
  */
 export function matchesDigestAsHexOrWords(said: string, digest: string): boolean {
   const plain = said.trim().toLowerCase();

@@ -5,11 +5,11 @@ import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { RecordLine } from './events.ts';
 import { FIRST_LINE_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 
-/** Far beyond any ceremony: a million events of a few hundred bytes. */
+/** Far larger than any real record: a million events of a few hundred bytes. */
 const MAX_RECORD_BYTES = 512 << 20;
 
 interface RecordProblem {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
   readonly kind: 'form' | 'schema' | 'canonical' | 'sequence' | 'chain' | 'mode' | 'order' | 'torn';
   readonly message: string;
@@ -19,32 +19,41 @@ export interface ParsedRecord {
   readonly bytes: Uint8Array;
   /** The lines that satisfy the schema. */
   readonly lines: readonly RecordLine[];
-  /** All of them; a record without any is whole and unaltered up to `head`. */
+  /** All problems found. A record without any is intact and unaltered up to `head`. */
   readonly faults: readonly RecordProblem[];
-  /** What is odd and no fault, such as a clock that went back. */
+  /** Anomalies that are not errors, such as a clock that went back. */
   readonly notes: readonly { readonly line: number; readonly message: string }[];
-  /** The SHA-256 of the last line, `none` without one. It stands for the whole record; people compare it. */
+  /**
+   * The SHA-256 of the last line, or `none` if there is no line. It covers the whole record, and participants compare
+   * it.
+   */
   readonly head: string;
   readonly mode: 'REHEARSAL' | undefined;
   /** Whether the last event closes the ceremony. */
   readonly closed: boolean;
-  /** The bytes of a last line without a newline, which a writer that was killed leaves behind. */
+  /** Length in bytes of an unterminated last line, as left by a killed writer. */
   readonly torn: number;
 }
 
-/** Reads and checks a record. @throws QuorateError `file-missing`, `file-invalid`; what is wrong inside it is in `faults`. */
+/**
+ * Reads and validates a record. Problems in its content are returned in `faults`.
+ * @throws QuorateError `file-missing`, `file-invalid`.
+ */
 export async function readRecord(path: string): Promise<ParsedRecord> {
   return validateRecord(await readFileWithLimit(path, MAX_RECORD_BYTES));
 }
 
-/** `readRecord` for callers that need a sound one. @throws QuorateError `record-invalid` with every fault, and as above. */
+/**
+ * Reads a record that must be valid.
+ * @throws QuorateError `record-invalid` listing the problems, and as `readRecord`.
+ */
 export async function readValidRecord(path: string): Promise<ParsedRecord> {
   const record = await readRecord(path);
   if (record.faults.length > 0) throw createInvalidRecordError(path, record.faults);
   return record;
 }
 
-/** The error for a record with faults; the first 50 go with it. */
+/** Builds the error for an invalid record, with its first 50 problems. */
 export function createInvalidRecordError(path: string, faults: readonly RecordProblem[]): QuorateError {
   const count = formatCount(faults.length, 'problem', 'problems');
   return new QuorateError('record-invalid', `${path} is not a valid ceremony record: ${count}`, {
@@ -70,12 +79,12 @@ class Checker {
   readonly #notes: { line: number; message: string }[] = [];
   readonly #decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   #number = 0;
-  /** How far `seq` is from the line's number: said once where it changes, and not again for each line that follows. */
+  /** Offset of `seq` from the line number. It is reported once when it changes, not for every following line. */
   #shift = 0;
   #head = FIRST_LINE_PREVIOUS_HASH;
   #mode: 'REHEARSAL' | undefined;
   #time = '';
-  /** The event of the line before; undefined when that line had faults. */
+  /** The previous line; undefined if that line could not be parsed. */
   #before: RecordLine | undefined;
 
   take(bytes: Uint8Array): void {
@@ -122,11 +131,11 @@ class Checker {
     const checked = validateRecordLine(value);
     if (!checked.ok) {
       for (const message of checked.faults) this.#fault('schema', message);
-      // What cannot be a line may still say where it belongs.
+      // An invalid line may still have a usable `seq` and `prev`.
       if (isRecord(value)) this.#envelope(value['seq'], value['prev']);
       return undefined;
     }
-    // The schema's output, not its input: what the schema skipped would be missing here, and so be found.
+    // Compare the schema's output, not its input, so that any key that the schema skipped is detected.
     if (canonicalJson(checked.line) !== text) this.#fault('canonical', 'not in canonical form (RFC 8785)');
     return checked.line;
   }
@@ -149,7 +158,7 @@ class Checker {
     if (this.#number === 1) this.#mode = line.mode;
     else if (line.mode !== this.#mode)
       this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
-    // After a line that could not be read nothing can be said of the order.
+    // The order cannot be checked after an unreadable line.
     const known = this.#number === 1 || this.#before !== undefined;
     const order = known ? findEventOrderProblem(line.event, this.#before) : undefined;
     if (order !== undefined) this.#fault('order', order);
@@ -168,8 +177,8 @@ class Checker {
 }
 
 /**
- * What is wrong with `event` as the one after `before` (undefined at the start): a record opens once, first, and
- * nothing follows its closing.
+ * Returns the problem, if any, with `event` following `before` (undefined at the start). A record opens exactly once,
+ * in its first line, and no event follows its closing.
  */
 export function findEventOrderProblem(event: RecordLine['event'], before: RecordLine | undefined): string | undefined {
   if (before === undefined) {

@@ -16,23 +16,23 @@ interface RecorderOptions {
 
 /** Writes the record of one ceremony. */
 export interface CeremonyRecorder {
-  /** What happened so far. The file may say it in the words of the released version. */
+  /** The lines so far. Lines that an earlier release wrote are converted, so they may differ from the file. */
   readonly lines: readonly RecordLine[];
-  /** The SHA-256 of the last line, `none` before the first: what people compare and sign. */
+  /** The SHA-256 of the last line, which participants compare and sign; `none` before the first line. */
   readonly last: string;
   /**
-   * Writes one event; it is on disk when this resolves. Calls at the same time are written in the order they came.
-   * Fields that are undefined count as absent.
-   * @throws QuorateError `record-invalid` (not in the closed schema, or it looks like a share; nothing was written and
-   *   no value is quoted), `file-invalid` (the disk, or another process writes too; the recorder is then closed),
-   *   `bug` (closed, or out of order).
+   * Appends one event, and resolves once it is on disk. Concurrent calls are written in call order. Undefined fields
+   * count as absent.
+   * @throws QuorateError `record-invalid` (the event violates the closed schema or looks like a share; nothing was
+   * written and no value is quoted), `file-invalid` (a disk error or a concurrent writer; the recorder is then closed),
+   * `bug` (closed, or out of order).
    */
   append(event: RecordEvent): Promise<RecordLine>;
   close(): Promise<void>;
 }
 
 /**
- * Starts a record in a file that must not exist.
+ * Creates a record in a file that must not exist.
  * @throws QuorateError as `createNewFile`.
  */
 export async function createRecord(
@@ -51,9 +51,9 @@ export async function createRecord(
 }
 
 /**
- * Goes on with a record after an interruption, when all of it is sound. Half a last line, which a killed writer
- * leaves behind and nobody was told about, is cut off, and an `exception` event says so.
- * @throws QuorateError `record-invalid` (with every fault; nothing was changed), `file-missing`, `file-invalid`.
+ * Reopens a valid record after an interruption. An incomplete last line from a killed writer was never acknowledged, so
+ * it is removed, and an `exception` event records the removal.
+ * @throws QuorateError `record-invalid` (listing the problems; nothing was changed), `file-missing`, `file-invalid`.
  */
 export async function reopenRecord(path: string, options: RecorderOptions = {}): Promise<CeremonyRecorder> {
   const handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW).catch((error: unknown) => {
@@ -133,7 +133,7 @@ class FileRecorder implements CeremonyRecorder {
   }
 
   append(event: RecordEvent): Promise<RecordLine> {
-    // Copied now: the caller may change its object while the line waits for its turn.
+    // Copy now: the caller may modify the object while the write is queued.
     const copy = structuredClone(event);
     const written = this.#queue.then(() => this.#append(copy));
     this.#queue = written.catch(() => undefined);
@@ -150,7 +150,7 @@ class FileRecorder implements CeremonyRecorder {
   async #append(event: unknown): Promise<RecordLine> {
     if (this.#closed) throw new QuorateError('bug', 'an event was appended to a record that is closed');
     const text = this.#text(event);
-    // As whoever reads the file finds it.
+    // Keep the line exactly as a reader of the file would parse it.
     const line = JSON.parse(text) as RecordLine;
     const order = findEventOrderProblem(line.event, this.#lines.at(-1));
     if (order !== undefined) throw new QuorateError('bug', `an event is out of order: ${order}`);
@@ -169,9 +169,10 @@ class FileRecorder implements CeremonyRecorder {
   }
 
   #text(event: unknown): string {
-    if (!isRecord(event)) throw refused(['the event: is not an object']);
+    if (!isRecord(event)) throw refused(['the event is not an object']);
     const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
-    if (taken.length > 0) throw refused(taken.map((name) => `${name}: is set by the recorder, not by the caller`));
+    if (taken.length > 0)
+      throw refused(taken.map((name) => `the field ${name} is set automatically and must not be part of the event`));
     const value = {
       ...truncateDescriptions(event),
       seq: this.#lines.length + 1,
@@ -181,9 +182,9 @@ class FileRecorder implements CeremonyRecorder {
     };
     const checked = validateRecordLine(value);
     if (!checked.ok) throw refused(checked.faults);
-    // Where the two differ, the schema skipped a key (such as `__proto__`) that would then be missing in silence.
+    // A difference means that the schema skipped a key, such as `__proto__`, which would otherwise be dropped silently.
     const text = canonicalJson(value);
-    if (text !== canonicalJson(checked.line)) throw refused(['the line: has a field that is not in the schema']);
+    if (text !== canonicalJson(checked.line)) throw refused(['the event has a field that is not in the schema']);
     return text;
   }
 
@@ -207,8 +208,8 @@ class FileRecorder implements CeremonyRecorder {
 const DESCRIPTION_FIELDS: ReadonlySet<string> = new Set(['text', 'finding', 'mend', 'happened']);
 
 /**
- * A description can exceed the limit with many peers or long names, which must not stop a ceremony. A text that may
- * contain a secret stays whole, so that the schema rejects it.
+ * Truncates descriptions, which can exceed the limit with many peers or long names and must not stop a ceremony. Text
+ * that may contain a secret is left whole, so that the schema rejects it.
  */
 function truncateDescriptions(event: Readonly<Record<string, unknown>>): Record<string, unknown> {
   const truncate = (value: unknown): unknown =>

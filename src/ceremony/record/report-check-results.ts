@@ -4,7 +4,7 @@ import { formatTimeOfDay, renderFieldValue } from './report-events.ts';
 
 type Checks = readonly RecordLineByEventName<'check'>[];
 
-/** Events that only wind a ceremony up, so that a check before them is still a closing check. */
+/** Bookkeeping events that do not count as actions: a check before them can still be a closing check. */
 const WINDING_UP = new Set<RecordEventName>([
   'check',
   'step.started',

@@ -4,7 +4,7 @@ import { renderHtmlCode, type HtmlContent, renderDefinitionList, type Html, mark
 
 const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step', 'who']);
 
-/** What each event is called on the page. A new event does not compile until it is here. */
+/** The title of each event in the report. The type requires an entry for every event. */
 const TITLES: Readonly<Record<RecordEventName, string>> = {
   'ceremony.opened': 'Ceremony opened',
   'ceremony.resumed': 'Ceremony resumed after an interruption',
@@ -33,30 +33,32 @@ const TITLES: Readonly<Record<RecordEventName, string>> = {
   'lock': 'Ceremony lock',
   'operation.starting': 'Key operation about to start',
   'operation.not-started': 'Key operation not started: another was in progress',
-  'capability.testing': "Key operation about to start, to test the token's permissions",
+  'capability.testing': "Testing the token's permissions by starting and cancelling a key operation",
   'operation.gone': 'Key operation no longer in progress',
   'share.offered': 'Submitting a new share for verification',
   'last-share.sending': 'Submitting the last share, which completes the operation',
   'last-share.void': 'The last share had no effect',
   'quorum.unproved': "Quorum not confirmed by custodians' signed receipts: shares must be submitted again",
   'audit.hashes': 'Audit log HMACs',
-  'plan.done': 'Action of the reviewed plan completed',
+  'plan.done': "Action in the root token's plan completed",
   'tickets.bound': 'Custodian tickets (single-operation tokens)',
   'note': 'Note',
   'ceremony.closed': 'Ceremony closed',
 };
 
-/** 10:04:31 of `2027-01-12T10:04:31.120Z`; the date is in the page's head and wherever it changes. */
+/**
+ * Returns `10:04:31` for `2027-01-12T10:04:31.120Z`. The report shows the date in its header and wherever it changes.
+ */
 export function formatTimeOfDay(time: string): string {
   return time.slice(11, 19);
 }
 
-/** `2027-01-12 10:04:31`. */
+/** Formats a timestamp as `2027-01-12 10:04:31`. */
 export function formatDateTime(time: string): string {
   return `${time.slice(0, 10)} ${formatTimeOfDay(time)}`;
 }
 
-/** One event with every field that it has: nothing that is in the record is left out of the page. */
+/** Renders one event with all its fields, so that the report omits nothing from the record. */
 export function renderEventItem(line: RecordLine): Html {
   const fields = Object.entries(line).filter(([name]) => !ENVELOPE.has(name));
   const entries = fields.flatMap(([name, value]) => fieldEntries(name, value as unknown));
@@ -80,12 +82,12 @@ function fieldEntries(name: string, value: unknown): readonly (readonly [string,
   return [[label(name), renderFieldValue(value)]];
 }
 
-/** `clusterId` reads `cluster id`. */
+/** Converts `clusterId` to `cluster id`. */
 function label(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }
 
-/** A value as text: digests in the type for digests, several facts side by side. */
+/** Renders a field's value: digests and requests as code, arrays and objects as comma-separated lists. */
 export function renderFieldValue(value: unknown): HtmlContent {
   if (value === undefined) return undefined;
   if (typeof value === 'boolean') return value ? 'yes' : 'no';

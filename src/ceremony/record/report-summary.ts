@@ -22,12 +22,12 @@ const PURPOSES = new Map([
   ['restore-share', "open the backup of an MPC node's key share for"],
 ]);
 
-/** Error codes with which people stop a ceremony. All others are failures. */
+/** Error codes that mean the participants stopped the ceremony. All others are failures. */
 const STOPS = new Set(['cancelled', 'ceremony-interrupted', 'deadline-passed']);
 
 const MONTHS = 'January February March April May June July August September October November December'.split(' ');
 
-/** The report's three opening sentences: what was done, by whom, and with which result. */
+/** Returns the report's three opening sentences: the purpose, the participants and the result. */
 export function summariseCeremony(lines: readonly RecordLine[]): readonly [string, string, string] {
   return [describePurpose(lines), describePeople(lines), describeResult(lines)];
 }

@@ -12,7 +12,6 @@ import {
 } from '../../core/html.ts';
 import { digestToPgpWords } from './pgp-word-list.ts';
 
-/** Who took part. */
 export function renderParticipantsTable(lines: readonly RecordLine[]): Html | undefined {
   const named = filterRecordLines(lines, 'participant');
   const rows = named.map((line) => [markup`<strong>${line.name}</strong>`, line.role, line.affiliation]);
@@ -25,7 +24,7 @@ export function renderParticipantsTable(lines: readonly RecordLine[]): Html | un
   return rows.length === 0 ? undefined : renderHtmlTable(['name', 'role', 'affiliation'], rows, keys);
 }
 
-/** The peers, as each was found. */
+/** Renders the recorded state of each peer. */
 export function renderServersTable(lines: readonly RecordLine[]): Html | undefined {
   const peers = filterRecordLines(lines, 'peer');
   if (peers.length === 0) return undefined;
@@ -48,7 +47,7 @@ export function renderServersTable(lines: readonly RecordLine[]): Html | undefin
   return renderHtmlTable(['peer', 'state', 'server', 'seal', 'threshold', 'clock skew', 'UTC'], rows, details);
 }
 
-/** Who holds which share, and whether they proved that they can read it. */
+/** Renders each custodian's share, and whether they proved that they can decrypt it. */
 export function renderSharesTable(lines: readonly RecordLine[]): Html | undefined {
   const issued = filterRecordLines(lines, 'share.issued').filter(({ who }) => who !== ROOT_TOKEN_HOLDER_NAME);
   const proved = filterRecordLines(lines, 'share.proved');
@@ -91,7 +90,7 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   return renderHtmlTable(['custodian', 'share', 'generation', 'proof', 'UTC'], rows, details);
 }
 
-/** What is gone, and the proof. */
+/** Renders the destroyed material and the revoked tokens, with the evidence. */
 export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Html | undefined {
   const rows = filterRecordLines(lines, 'destroyed', 'token.revoked').map((line) =>
     line.event === 'destroyed'
@@ -105,7 +104,7 @@ export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Ht
   return rows.length === 0 ? undefined : renderHtmlTable(['UTC', 'what', 'method and evidence'], rows);
 }
 
-/** The outcome and the digests of the outputs. */
+/** Renders the outcome and the digests of the outputs. */
 export function renderCeremonyResult(lines: readonly RecordLine[]): Html | undefined {
   const [closed] = filterRecordLines(lines, 'ceremony.closed');
   if (closed === undefined) return undefined;
@@ -119,12 +118,12 @@ export function renderCeremonyResult(lines: readonly RecordLine[]): Html | undef
   ])}${outputs.length === 0 ? markup`<p>No outputs.</p>` : markup`<h3>Outputs and their SHA-256</h3> <div class="outputs">${renderDefinitionList(outputs)}</div>`}`;
 }
 
-/** `3 of 5`, or undefined if the record has no number of shares. */
+/** Returns `3 of 5`, or undefined if the record has no number of shares. */
 export function formatThreshold(size: Pick<RecordLineByEventName<'peer'>, 'shares' | 'threshold'>): string | undefined {
   return size.shares === undefined ? undefined : `${size.threshold ?? 'an unrecorded number'} of ${size.shares}`;
 }
 
-/** A digest with its words, for one who reads aloud and one who compares. */
+/** Renders a digest with its PGP words, for reading aloud and comparing. */
 export function renderDigestWithPgpWords(value: string | undefined): Html | undefined {
   return value === undefined
     ? undefined

@@ -24,12 +24,12 @@ import {
 } from './report-tables.ts';
 import { digestToPgpWords } from './pgp-word-list.ts';
 
-/** Events with tables of their own. All others are told, whole, where they happened. */
+/** Events that have a dedicated table. All others are shown in full, in chronological order. */
 const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'ceremony.closed']);
 
 /**
- * A record as one HTML page for people: no script, nothing loaded from anywhere, the same bytes for the same record.
- * `lines` are those of a sound record, from its first.
+ * Renders a record as a self-contained, deterministic HTML page without scripts or external resources. `lines` must be
+ * those of a valid record, starting at its first line.
  * @throws QuorateError as `getCeremonyOpenedEvent`.
  */
 export function renderCeremonyReport(lines: readonly RecordLine[]): string {
@@ -138,7 +138,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
     switch (line.event) {
       case 'step.started': {
         flush();
-        // A step that was interrupted starts again later, and only that one is done.
+        // An interrupted step is started again later, and only that later attempt counts as done.
         const next = told.find(
           (other) =>
             other.seq > line.seq &&

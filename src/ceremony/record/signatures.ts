@@ -12,9 +12,9 @@ import { type RecordLocation, SIGNATURES_FOLDER } from './folder.ts';
 import { type Participant, listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { readValidRecord } from './read.ts';
 
-/** What a signature of a whole record.jsonl is made for. */
+/** SSH signature namespace for a whole record.jsonl. */
 export const RECORD_SSH_SIGNATURE_NAMESPACE = 'quorate-record';
-/** What a signature of a statement of dissent is made for, so that it can never pass as one of the record. */
+/** SSH signature namespace for a statement of dissent, so that its signature can never pass as a record's signature. */
 export const DISAGREEMENT_SSH_SIGNATURE_NAMESPACE = 'quorate-dissent';
 
 const STATEMENT = 'I took part in this ceremony and do not agree with its record.';
@@ -29,10 +29,10 @@ type Dissent = v.InferOutput<typeof dissent>;
 
 interface SignOptions {
   readonly place: RecordLocation;
-  /** The participant, as the record has the name, or as `toSignatureFileBaseName` gives it. */
+  /** The participant's name, as recorded or as `toSignatureFileBaseName` returns it. */
   readonly name: string;
   readonly key: string;
-  /** Why the person does not agree; a statement that says so is signed in the record's stead. */
+  /** The reason for disagreeing. If set, a statement of dissent is signed instead of the record. */
   readonly disagree?: string | undefined;
   readonly sshKeygen: SshSigner;
   readonly signal?: AbortSignal | undefined;
@@ -40,19 +40,20 @@ interface SignOptions {
 
 export interface RecordSignature {
   readonly name: string;
-  /** Below the ceremony's folder. */
+  /** Path relative to the ceremony's folder. */
   readonly file: string;
   readonly head: string;
   readonly key: string;
   readonly agrees: boolean;
-  /** With a dissent: the person's earlier signature of the record, which still says that they agree. */
+  /** For a dissent, the file of the participant's earlier signature of the record, which still states agreement. */
   readonly contradicts?: string;
 }
 
 /**
  * Signs a closed record, or a statement of dissent, as one of its participants.
- * @throws QuorateError `record-invalid`, `usage` (not closed, not a participant, a reason with a secret in it),
- *   `key-unusable` (also: not the key that the record has for them), `file-exists` (signed already), and as `SshKeygen`.
+ * @throws QuorateError `record-invalid`, `usage` (not closed, not a participant, a secret in the reason),
+ * `key-unusable` (also if it is not the participant's recorded key), `file-exists` (already signed), and as
+ * `SshKeygen`.
  */
 export async function signRecord(options: SignOptions): Promise<RecordSignature> {
   const { place, key, disagree, sshKeygen, signal } = options;
@@ -104,7 +105,7 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
   };
 }
 
-/** Reads a statement of dissent; undefined when it is none. */
+/** Parses a statement of dissent; returns undefined if it is invalid. */
 export function parseParticipantDisagreement(bytes: Uint8Array): Dissent | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -137,7 +138,7 @@ function findParticipant(people: readonly Participant[], name: string): Particip
   return found;
 }
 
-/** Before the person is asked for a passphrase or a touch in vain; writing is exclusive all the same. */
+/** Fails early, to spare the user a needless passphrase or touch prompt. The later write is still exclusive. */
 async function assertFileAbsent(path: string): Promise<void> {
   if ((await ignoreMissingFile(readFileWithLimit(path))) === undefined) return;
   throw new QuorateError('file-exists', `${path} already exists and will not be overwritten`);

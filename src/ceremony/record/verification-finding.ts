@@ -6,7 +6,7 @@ export interface RecordVerificationFinding extends Finding {
   readonly code: keyof typeof SUBJECTS;
   readonly subject: string;
   readonly severity: 'ok' | 'note' | 'unchecked' | 'error';
-  /** The line of the record or of SHA256SUMS, from 1. */
+  /** The line number in the record or in SHA256SUMS, starting at 1. */
   readonly line?: number;
 }
 

@@ -18,12 +18,12 @@ export interface ParticipantSignatureResult {
   readonly signature: 'signed' | 'disagrees' | 'missing' | 'invalid' | 'unchecked';
   /** The fingerprint of the key that signed. */
   readonly key?: string;
-  /** Why the person does not agree. */
+  /** The participant's reason for disagreeing. */
   readonly reason?: string;
 }
 
 interface SignersRequest {
-  /** Where the signatures are. */
+  /** The signatures folder. */
   readonly folder: string;
   readonly record: ParsedRecord;
   readonly people: readonly Participant[];
@@ -33,7 +33,7 @@ interface SignersRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What one signature file turned out to be. */
+/** The result of verifying one signature file. */
 interface SignatureVerdict {
   readonly signature: 'signed' | 'disagrees' | 'invalid' | 'unchecked';
   readonly text: string;
@@ -45,8 +45,9 @@ const SIGNATURE = '.sig';
 const DISSENT = '.dissent';
 
 /**
- * Checks every signature of the folder: it must name a participant, be good by a key that the checker's file has for
- * them (under their name, or `toSignatureFileBaseName` of it), and be made with the key that the record has for them, where it does.
+ * Verifies every signature in the folder. Each must belong to a participant, verify with a key that the allowed signers
+ * file lists for them (under their name or its `toSignatureFileBaseName` form), and use their recorded key if there is
+ * one.
  */
 export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   readonly findings: readonly RecordVerificationFinding[];
@@ -63,7 +64,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   }
   for (const name of names) {
     if (name.endsWith(`${DISSENT}.json`)) {
-      // Without its signature it would otherwise go unnoticed, and so would its removal.
+      // Otherwise a dissent whose signature is missing or was removed would go unnoticed.
       const signature = name.replace(/json$/, 'sig');
       if (!names.includes(signature)) add('error', `${printable(name)} has no signature`);
       continue;
@@ -84,7 +85,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
     const judged = await verifySignatureFile(request, person, stem, dissents);
     add(outcomeOf(judged), `${person.name}: ${judged.text}`);
     const before = results.get(person.name);
-    // Who also left a dissent does not agree; what is invalid does not hide what is good.
+    // A dissent overrides the same participant's signature, and an invalid signature does not hide a valid one.
     if (before === undefined || judged.signature === 'disagrees' || before.signature === 'invalid') {
       results.set(person.name, {
         name: person.name,
@@ -121,7 +122,7 @@ async function verifySignatureFile(
   if (bytes === undefined)
     return {
       signature: 'invalid',
-      text: "the participant's dissent file (.dissent.json) is missing, although its signature exists",
+      text: "the participant's statement of dissent (.dissent.json) is missing, although its signature exists",
     };
   const namespace = dissents ? DISAGREEMENT_SSH_SIGNATURE_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
@@ -156,12 +157,14 @@ async function verifySignatureFile(
     principals.length === 0
       ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
       : theirs
-        ? "the key is the participant's, but the signed content differs from this record"
+        ? "it was made with this participant's key, but over content that differs from this record"
         : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignatureFileBaseName(person.name)}, or the signature is for another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 
-/** People sign when the ceremony has closed: what their keys were then counts, also years later. */
+/**
+ * Returns the time at which key validity is evaluated, even years later: the ceremony's end, when participants sign.
+ */
 function signingTime({ lines }: ParsedRecord): Date | undefined {
   const last = lines.at(-1);
   return last === undefined ? undefined : new Date(last.time);

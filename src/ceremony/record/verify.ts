@@ -31,17 +31,17 @@ export type RecordVerificationJson = Omit<RecordVerification, 'findings'> & {
 };
 
 export interface RecordVerification {
-  /** True only when nothing failed and nothing was left unchecked. */
+  /** True only if nothing failed and nothing was left unchecked. */
   readonly ok: boolean;
   readonly rehearsal: boolean;
-  /** Which ceremony the record says it is of; undefined when its first line cannot be read. */
+  /** The ceremony that the record describes; undefined if its first line cannot be read. */
   readonly ceremony?: CeremonyName;
   readonly head: string;
   readonly words: string;
   readonly events: number;
   readonly findings: readonly RecordVerificationFinding[];
   readonly signers: readonly ParticipantSignatureResult[];
-  /** Where it was compared with audit logs. */
+  /** Set if the record was compared with audit logs. */
   readonly audit?: AuditCorrelation;
 }
 
@@ -56,23 +56,23 @@ interface CeremonyName {
 
 export interface RecordVerificationOptions {
   readonly place: RecordLocation;
-  /** The checker's own file of keys (ssh-keygen(1), ALLOWED SIGNERS). Without it no signature counts. */
+  /** The verifier's own trusted keys (ssh-keygen(1), ALLOWED SIGNERS). Without this file, no signature counts. */
   readonly allowedSigners?: string | undefined;
-  /** The checker's own list of keys that count no more (a KRL, or public keys). */
+  /** The verifier's own list of revoked keys (a KRL, or public keys). */
   readonly revokedKeys?: string | undefined;
-  /** Roles of which everybody must have signed, and there must be somebody. */
+  /** Roles that must have at least one participant, and whose participants must all have signed. */
   readonly require?: readonly ParticipantRole[];
-  /** The head that people wrote down, as digits or words. */
+  /** The final hash that the participants wrote down, as hexadecimal digits or words. */
   readonly head?: string | undefined;
   readonly sshKeygen: SshKeygen;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Verifies a ceremony's folder: the record's chain and schema, its outputs, and who signed it.
- * What is wrong inside the folder is in the result.
- * @throws QuorateError `file-missing`, `file-invalid` (no record there, no such file of keys), `usage` (a file of keys
- *   from within the folder, which whoever made the folder could have written), and as `SshKeygen`.
+ * Verifies a ceremony's folder: the record's hash chain and schema, the outputs and the signatures. Problems in the
+ * folder's content are returned as findings.
+ * @throws QuorateError `file-missing`, `file-invalid` (no record, or no key file), `usage` (a key file inside the
+ * folder, which the folder's author could have written), and as `SshKeygen`.
  */
 export async function verifyRecordFolder(options: RecordVerificationOptions): Promise<RecordVerification> {
   const { place, allowedSigners, revokedKeys } = options;
@@ -138,12 +138,12 @@ function recordFindings(record: ParsedRecord): RecordVerificationFinding[] {
 function headFindings(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
   if (head === undefined) return [];
   return matchesDigestAsHexOrWords(head, record.head)
-    ? [createRecordFinding('head', 'ok', "the record's hash matches --head")]
+    ? [createRecordFinding('head', 'ok', "the record's final hash matches the value of --head")]
     : [
         createRecordFinding(
           'head',
           'error',
-          "the record's hash does NOT match --head: wrong record, or a typing error",
+          "the record's final hash does NOT match the value of --head: wrong record, or a typing error",
         ),
       ];
 }

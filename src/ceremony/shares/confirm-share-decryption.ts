@@ -7,7 +7,7 @@ import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
 import type { RosterEntry } from '../roster/schema.ts';
 import type { Custodian } from '../engine/ceremony-script-schema.ts';
 
-/** That a custodian has read their share, as the record has it. */
+/** The recorded proof that a custodian decrypted their share. */
 export type RecordedShareDecryption = RecordLineByEventName<'share.proved'>;
 
 function wrongOwnerError(name: string, other: string): QuorateError {
@@ -17,8 +17,8 @@ function wrongOwnerError(name: string, other: string): QuorateError {
 }
 
 /**
- * Has one custodian decrypt their share, and records its fingerprint.
- * @throws QuorateError `share-owner` for a share that somebody else has proved: the wrong file was decrypted.
+ * Prompts one custodian to decrypt their share, and records its fingerprint.
+ * @throws QuorateError `share-owner` if another custodian has already proved this share: the wrong file was decrypted.
  */
 async function proveShare(
   run: CeremonyContext,
@@ -48,11 +48,13 @@ async function proveShare(
   });
 }
 
-/** Has each of these prove their share: one after the other in the room, in any order when they are remote. */
+/**
+ * Collects a decryption proof from each custodian: in sequence if they are present, in any order if they are remote.
+ */
 export async function collectShareDecryptionProofs(
   run: CeremonyContext,
   issued: readonly (Omit<ShareAwaitingDecryptionTest, 'taken'> & { readonly ssh?: string | undefined })[],
-  /** The proofs so far. */
+  /** Returns the proofs recorded so far. */
   proofs: () => ReadonlyMap<string, RecordedShareDecryption>,
 ): Promise<void> {
   const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
@@ -69,7 +71,7 @@ export async function collectShareDecryptionProofs(
     const other = taken().get(x);
     if (other !== undefined) throw wrongOwnerError(custodian, other);
     const generation = left[0]?.generation ?? 0;
-    const how = 'on their own machine, with a signed receipt';
+    const how = 'the custodian decrypted the share on their own machine and sent a signed receipt';
     await run.record({ event: 'share.proved', who: custodian, x, salt: proof.salt, fingerprint, generation, how });
   });
   const missing = left.filter(({ name }) => !proofs().has(name)).map(({ name }) => name);
@@ -82,7 +84,7 @@ export async function collectShareDecryptionProofs(
   }
 }
 
-/** The proofs of a ceremony so far, the latest of each custodian. */
+/** Returns each custodian's latest decryption proof in the record. */
 export function readRecordedShareDecryptions(
   events: readonly RecordLine[],
 ): ReadonlyMap<string, RecordedShareDecryption> {
@@ -93,7 +95,10 @@ export function readRecordedShareDecryptions(
   return proofs;
 }
 
-/** The roster's entries of custodians who have all proved their share. @throws QuorateError `bug` when one has not. */
+/**
+ * Builds the roster entries from the custodians' decryption proofs.
+ * @throws QuorateError `bug` if a proof is missing.
+ */
 export function buildRosterEntries(
   custodians: readonly Custodian[],
   proofs: ReadonlyMap<string, RecordedShareDecryption>,

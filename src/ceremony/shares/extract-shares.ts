@@ -1,17 +1,17 @@
 import { decodeHex } from '../../core/hex.ts';
 
 /*
- * Finds shares in what people have them in: bare, in the text or the JSON that `operator init` prints, in a mail or the
- * entry of a password manager, in a Kubernetes secret. All in bytes, which are wiped, as text could not be.
+ * Extracts shares from common formats: bare, the text or JSON output of `operator init`, an email, a password manager
+ * entry or a Kubernetes secret. All processing uses byte arrays, which can be wiped, unlike strings.
  */
 
-/** A secret of Kubernetes is in base64 once more, and what was put into it may have been as well. */
+/** A Kubernetes secret adds a layer of base64, and the stored value may already have had one. */
 const MAX_BASE64_LAYERS = 2;
 const MAX_INPUT_BYTES = 64 << 10;
 
 /**
- * Every share of `size` bytes in `text`, each once, in their order. The caller wipes them.
- * Only what stands alone counts, or behind a label, in quotes or in brackets: no stretch of a longer text is ever one.
+ * Returns the distinct shares of `size` bytes in `text`, in order. The caller wipes them. A share must stand alone,
+ * follow a label, or be in quotes or brackets: a substring of a longer token never matches.
  */
 export function extractSharesFromText(
   text: Uint8Array,
@@ -36,12 +36,12 @@ export function extractSharesFromText(
     start = at + width;
     at += width - 1;
   }
-  // One that a mail has broken into lines.
+  // Try a share that an email client wrapped across lines.
   if (found.length === 0) add(decodeShares(text.subarray(text.lastIndexOf(COLON) + 1), size, layers));
   return found;
 }
 
-/** The text without the blanks that come with a paste, visible or not; a copy, which the caller wipes. */
+/** Returns a copy of `text` without the whitespace and invisible characters that pasting adds. The caller wipes it. */
 export function stripWhitespaceBytes(text: Uint8Array): Uint8Array {
   const characters = new Uint8Array(text.length);
   let count = 0;
@@ -59,13 +59,13 @@ export function stripWhitespaceBytes(text: Uint8Array): Uint8Array {
   return dense;
 }
 
-/** What `text` is as a whole: a share, or in base64 another text with shares in it. */
+/** Decodes all of `text` as one share, or as base64 of another text that contains shares. */
 function decodeShares(text: Uint8Array, size: number, layers: number): readonly Uint8Array[] {
   const characters = stripWhitespaceBytes(text);
   const bytes = decodeHex(characters, size) ?? decodeBase64(characters);
   try {
     if (bytes?.length === size) return [Uint8Array.from(bytes)];
-    // Text alone: the bytes of an encrypted message are none.
+    // Recurse only into text, not into binary data such as an encrypted message.
     const isText = bytes !== undefined && bytes.length > size && bytes.every((one) => one < 0x7f && one > 0x08);
     return isText && layers > 0 ? extractSharesFromText(bytes, size, layers - 1) : [];
   } finally {
@@ -77,7 +77,10 @@ function decodeShares(text: Uint8Array, size: number, layers: number): readonly 
 const COLON = 0x3a;
 const SEPARATORS = new Set(Array.from('\n\r:,;>|"\'`[]{}', (character) => character.charCodeAt(0)));
 
-/** Armour has lines as long as a share. What has no label, quote or bracket is one text, however it is broken. */
+/**
+ * Reports whether `text` has a label, quote or bracket, and so may be split into parts. ASCII armour is never split,
+ * because its lines can be as long as a share.
+ */
 function isLabelled(text: Uint8Array): boolean {
   const view = Buffer.from(text.buffer, text.byteOffset, text.length);
   return (
@@ -86,25 +89,25 @@ function isLabelled(text: Uint8Array): boolean {
   );
 }
 
-/** The length of what ends a part here; 0 where it goes on. */
+/** Returns the length in bytes of the separator at `at`, or 0 if there is none. */
 function separatorAt(text: Uint8Array, at: number): number {
   const [first = 0, second, third = 0] = text.subarray(at, at + 3);
   if (SEPARATORS.has(first)) return 1;
-  // NAME=VALUE; at the end of base64 it is a part of that.
+  // `=` separates NAME=VALUE, but is padding at the end of base64.
   if (first === 0x3d)
     return second === undefined || second === 0x3d || blankAt(text, at + 1) > 0 || SEPARATORS.has(second) ? 0 : 1;
   // Typographic quotes, U+2018 to U+201F.
   return first === 0xe2 && second === 0x80 && third >= 0x98 && third <= 0x9f ? 3 : 0;
 }
 
-/** The length of a blank in UTF-8, or of what is invisible; 0 for anything else. */
+/** Returns the length in bytes of the UTF-8 whitespace or invisible character at `at`, or 0 for any other character. */
 function blankAt(text: Uint8Array, at: number): number {
   const [first = 0, second = 0, third = 0] = text.subarray(at, at + 3);
   if (first === 0x20 || (first >= 0x09 && first <= 0x0d)) return 1;
   // A no-break space, a soft hyphen.
   if (first === 0xc2 && (second === 0xa0 || second === 0xad)) return 2;
   if (first === 0xef && second === 0xbb && third === 0xbf) return 3;
-  // Typographic blanks (U+2000 to U+200F, U+2028 to U+202F), a word joiner, an ideographic space.
+  // Typographic spaces (U+2000 to U+200F, U+2028 to U+202F), a word joiner, an ideographic space.
   const isTypographic = first === 0xe2 && second === 0x80 && (third < 0x90 || (third >= 0xa8 && third <= 0xaf));
   return isTypographic ||
     (first === 0xe2 && second === 0x81 && third === 0xa0) ||
@@ -113,7 +116,7 @@ function blankAt(text: Uint8Array, at: number): number {
     : 0;
 }
 
-/** Standard or for URLs, padded or not. */
+/** Decodes standard or URL-safe base64, with or without padding. */
 function decodeBase64(text: Uint8Array): Uint8Array | undefined {
   let length = text.length;
   while (length > 0 && text.length - length < 2 && text[length - 1] === 0x3d) length -= 1;
@@ -136,13 +139,13 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
     bytes[count] = (held >> bits) & 255;
     count += 1;
   }
-  // The bits that stand for nothing must be zero, else two texts would mean the same share.
+  // The unused bits must be zero, or two different texts would decode to the same share.
   if ((held & ((1 << bits) - 1)) === 0) return bytes;
   bytes.fill(0);
   return undefined;
 }
 
-/** Of a digit of base64, standard or for URLs; -1 for anything else. */
+/** Returns the value of a standard or URL-safe base64 digit, or -1 for any other character. */
 export function decodeBase64Digit(character = 0): number {
   if (character >= 0x41 && character <= 0x5a) return character - 0x41;
   if (character >= 0x61 && character <= 0x7a) return character - 0x47;

@@ -7,9 +7,10 @@ const COUNT = `${SHAPE} Whitespace is ignored.`;
 const ALIKE = 'Check for look-alike characters: 0 and O, 1 and l, 5 and S, 8 and B.';
 
 /**
- * Says what a text looks like that is not a share, so that the person knows what they have in hand.
- * It tells kinds, counts and positions (from 1, blanks not counted), and never a character of the text.
- * @param raw the text as it was given. @param text the same without blanks.
+ * Builds an error that tells the user what an invalid share looks like instead. It reports types, counts and positions
+ * (from 1, ignoring whitespace), and never a character of the input.
+ * @param raw the original input.
+ * @param text the input without whitespace.
  */
 export function diagnoseInvalidShare(
   raw: Uint8Array,
@@ -20,7 +21,10 @@ export function diagnoseInvalidShare(
   return new QuorateError('share-invalid', message, { hint });
 }
 
-/** For a well-formed share of the other size: with an x-coordinate where the cluster has a single share, or the reverse. */
+/**
+ * Builds the error for a well-formed share of the wrong size: with an x-coordinate on a single-share cluster, or the
+ * reverse.
+ */
 export function diagnoseShareSize({ single }: { readonly single: boolean }): QuorateError {
   const [message, hint] = single ? notSingle() : withoutX();
   return new QuorateError('share-invalid', message, { hint });
@@ -32,7 +36,7 @@ function explain(raw: Uint8Array, text: Uint8Array, single: boolean): readonly [
   return foreign(raw, text) ?? misspelt(text, length, single);
 }
 
-/** Things that people have at hand in a ceremony and give by mistake. */
+/** Recognises other material that custodians have at hand in a ceremony and may submit by mistake. */
 function foreign(raw: Uint8Array, text: Uint8Array): readonly [string, string] | undefined {
   const decrypt = 'Decrypt it first with `quorate custodian decrypt`, or submit it as an encrypted file.';
   if (startsWith(text, '-----BEGINPGPMESSAGE')) return ['that is an encrypted OpenPGP message, not a share', decrypt];
@@ -58,10 +62,11 @@ function foreign(raw: Uint8Array, text: Uint8Array): readonly [string, string] |
   return undefined;
 }
 
-/** A share, but for its spelling or its length. */
+/** Describes an input that resembles a share, but has an invalid character or the wrong length. */
 function misspelt(text: Uint8Array, length: number, single: boolean): readonly [string, string] {
   const odd = [...text.entries()].filter(([, character]) => !isHex(character)).map(([index]) => index);
-  // Mostly hexadecimal (base64 has a third of its characters there), so it was meant as that.
+  // Mostly hexadecimal digits, so the input was meant as hexadecimal: in base64 only a third of the characters would
+  // be.
   if (odd.length <= 4 && length > 44) {
     const [first] = odd;
     if ((length === 66 || length === 64) && first !== undefined) {
@@ -92,7 +97,7 @@ function notSingle(): readonly [string, string] {
   ];
 }
 
-/** OpenBao's and Vault's service, batch and recovery tokens, old and new style. */
+/** Recognises OpenBao's and Vault's service, batch and recovery tokens, in the old and new formats. */
 function isToken(text: Uint8Array): boolean {
   return text.length < 400 && startsWithAny(text, ['hvs.', 'hvb.', 'hvr.', 's.', 'b.', 'r.']);
 }

@@ -5,19 +5,19 @@ import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
-/** A key as a script names it. */
+/** A script's reference to an OpenPGP key. */
 export interface PgpKeyReference {
   readonly holder: string;
   readonly pgp: { readonly file: string; readonly fingerprint: string };
 }
 
-/** The public keys that a script names and that are usable, by holder. */
+/** A script's usable public keys, by holder. */
 export type PgpKeysByOwner = ReadonlyMap<string, PgpPublicKeyInfo>;
 
 /**
- * Reads every key file of a script (relative to `folder`), trial-encrypts to each key, and compares it with the
- * fingerprint that the script, and so the script's hash, carries. Nothing is thrown for a bad key: it is a finding,
- * because all of them should be known at once.
+ * Reads a script's key files (relative to `folder`), test-encrypts to each key, and compares its fingerprint with the
+ * one in the script, which the script's hash covers. A bad key is a finding, not an exception, so that all are reported
+ * at once.
  */
 export async function loadPgpKeys(
   named: readonly PgpKeyReference[],
@@ -57,7 +57,10 @@ export async function loadPgpKeys(
   return { keys, findings };
 }
 
-/** The key to which somebody's share is encrypted. @throws QuorateError `key-unusable` when there is none. */
+/**
+ * Returns the key to which a holder's share is encrypted.
+ * @throws QuorateError `key-unusable` if there is none.
+ */
 export function requirePgpKey(keys: PgpKeysByOwner, holder: string): PgpPublicKeyInfo {
   const key = keys.get(holder);
   if (key !== undefined) return key;

@@ -7,10 +7,10 @@ import { filterRecordLines } from '../record/events.ts';
 import { sha256 } from '../record/line-format.ts';
 
 /**
- * What a server has issued to somebody, in binary form. An OpenPGP message starts with a packet of tag 1 (RFC 9580, section
- * 4.3), so its first byte is 0x84, 0x85, 0x86 or 0xc1. A share in clear would be 33 bytes; nothing of that size is a message.
- * @param hint what to do where it is no such message.
- * @throws QuorateError `server-response` then.
+ * Decodes an encrypted share or token from the server. An OpenPGP message starts with a packet of tag 1 (RFC 9580,
+ * section 4.3), so its first byte is 0x84, 0x85, 0x86 or 0xc1. A plaintext share has 33 bytes, too few for a message.
+ * @param hint the hint for the error.
+ * @throws QuorateError `server-response` if the value is not an OpenPGP message.
  */
 export function decodeEncryptedShare(base64: string, who: string, hint: string): Uint8Array {
   const message = new Uint8Array(Buffer.from(base64, 'base64'));
@@ -21,14 +21,14 @@ export function decodeEncryptedShare(base64: string, who: string, hint: string):
 interface IssuedFile {
   readonly who: string;
   readonly pgp: string | undefined;
-  /** Below the ceremony's folder. */
+  /** Path relative to the ceremony's folder. */
   readonly file: string;
   readonly content: Uint8Array;
 }
 
 /**
- * Puts what was issued into a file each, so that it can be handed over on its own, and then records it. Each is there whole
- * or not at all, whenever this process ends; what is there and recorded already stays.
+ * Writes each issued share to a separate file, so that it can be handed over alone, and then records it. Writes are
+ * atomic. Identical files and existing record lines are kept.
  */
 export async function writeIssuedShareFiles(run: CeremonyContext, issued: readonly IssuedFile[]): Promise<void> {
   for (const { file, content } of issued) {

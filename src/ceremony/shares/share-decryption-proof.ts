@@ -7,8 +7,8 @@ import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 import { fingerprintShare, type Share } from './share.ts';
 
 /**
- * What travels from a custodian's machine to the administrator's as proof that an issued share was decrypted:
- * the share's fingerprint, never the share, and which encrypted file it was in.
+ * The proof of decryption that a custodian sends to the administrator: the share's fingerprint, never the share itself,
+ * and the digest of the encrypted file.
  */
 const proof = v.strictObject({
   proof: v.literal('share'),
@@ -25,7 +25,7 @@ type Proof = v.InferOutput<typeof proof>;
 
 const MAX_PROOF_CHARS = 2000;
 
-/** A proof for `share`, which was in `ciphertext` (binary). */
+/** Creates a proof that `share` was decrypted from `ciphertext` (binary). */
 export function createShareDecryptionProof(
   share: Share,
   ciphertext: Uint8Array,
@@ -42,15 +42,15 @@ export function createShareDecryptionProof(
   throw new QuorateError('usage', 'invalid characters in the custodian or ceremony name');
 }
 
-/** The one line that a custodian hands over. */
+/** Returns the single line that a custodian sends to the administrator. */
 export function serialiseShareDecryptionProof(one: Proof): string {
   return JSON.stringify(one);
 }
 
 /**
- * Reads a proof and checks that it is for the share that was issued in `issued.ciphertext` (binary) to its holder.
- * @throws QuorateError `share-invalid` (no proof; nothing of it is quoted, for it could be the share itself),
- *   `share-owner` (for another file, holder or ceremony).
+ * Parses a proof and checks that it matches the holder and the encrypted share in `issued.ciphertext` (binary).
+ * @throws QuorateError `share-invalid` (not a proof; the input is not quoted, because it could be the share),
+ * `share-owner` (for another file, holder or ceremony).
  */
 export function parseShareDecryptionProof(
   text: string,
@@ -78,7 +78,7 @@ export function parseShareDecryptionProof(
       'share-owner',
       `the decryption proof names ${holder} as the custodian, not ${issued.holder}`,
       {
-        // The file is the right one, which nobody else can read.
+        // The file is correct, and only its holder can decrypt it.
         hint: `Generate the decryption proof again with --holder ${JSON.stringify(issued.holder)}.`,
       },
     );

@@ -11,32 +11,34 @@ import { parseShare, type Share } from './share.ts';
 
 export interface SharePromptOptions {
   /**
-   * Lets a share through that is in no roster or of an older generation, after a typed confirmation: `doubted` only once
-   * the server has refused shares that match the roster.
+   * Allows a share that is in no roster, or is of an older generation, after a typed confirmation. `doubted` allows it
+   * only once the server has rejected shares that match the roster.
    */
   readonly unlistedShare: boolean | 'doubted';
   readonly roster?: CeremonyContext['roster'];
-  /** Shares that match the roster, and have cost an attempt already. */
+  /** Shares that match the roster, but have already caused an attempt to fail. */
   readonly dead?: RejectedShareFingerprints;
 }
 
-/** A share that may be sent, and what the roster says of it. Whoever asked for it wipes it. */
+/** A share that may be sent to the server, with its roster match. The caller wipes it. */
 export interface SubmittedShare {
   readonly share: Share;
   readonly admission: ShareRosterMatch;
 }
 
 export interface SharePrompt extends Omit<SharePromptDetails, 'cluster'> {
-  /** The only share of a 1 of 1 is expected, which has no x-coordinate. */
+  /** Whether the only share of a 1 of 1 is expected, which has no x-coordinate. */
   readonly single: boolean;
-  /** x-coordinates whose shares would add nothing: they were given before. */
+  /** The x-coordinates of the shares that were already submitted. */
   readonly taken: ReadonlySet<string>;
 }
 
-/** What ends the asking; all else can be put right by giving another share. */
+/** Errors that end the prompt loop. After any other error, the custodian can enter another share. */
 const FATAL_ERROR_CODES = new Set<string>(['cancelled', 'bug', 'terminal-needed', 'deadline-passed']);
 
-/** Asks until somebody gives a share that may be sent, or nobody does. What is refused never leaves this machine. */
+/**
+ * Prompts until a valid share is entered; returns null if none is offered. Rejected input never leaves this machine.
+ */
 export async function promptForShare(
   run: CeremonyContext,
   question: SharePrompt,
@@ -48,7 +50,7 @@ export async function promptForShare(
     try {
       answer = await run.people.nextShare({ cluster: run.cluster.name, ...request });
     } catch (error) {
-      // A file that is not there, or that gpg cannot decrypt, is a slip of the giver's like a mistyped share.
+      // A missing file, or one that gpg cannot decrypt, is a user error like a mistyped share.
       if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
       await run.record({ event: 'share.refused', reason: error.code });
       await run.people.refused(error);
@@ -109,7 +111,7 @@ async function confirmException(
     event: 'exception',
     expected: 'a share that the roster lists as current',
     happened: `${refusal.code}: a share with x-coordinate ${share.x}`,
-    decision: 'a confirmation was typed to submit the share to the peers anyway',
+    decision: 'submitted to the peers despite the roster, after a typed confirmation',
     by: answer.who ?? 'administrator',
   });
 }

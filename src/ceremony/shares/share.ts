@@ -12,24 +12,24 @@ const SHARE_BYTES = 33;
 const SINGLE_SHARE_BYTES = 32;
 const SALT_BYTES = 16;
 
-/** One Shamir part of the root key or recovery key. Whoever parsed it wipes `bytes`. */
+/** One Shamir share of the root key or recovery key. The code that parsed it wipes `bytes`. */
 export interface Share {
   readonly bytes: Secret;
   /** The x-coordinate: two lower-case hexadecimal digits, `00` for the only share of a 1 of 1. */
   readonly x: string;
 }
 
-/** SHA-256 over the salt's 16 bytes and then the share's 32 or 33 bytes; both as lower-case hexadecimal. */
+/** SHA-256 of the 16-byte salt followed by the share's 32 or 33 bytes. Both fields are lower-case hexadecimal. */
 interface Fingerprint {
   readonly salt: string;
   readonly sha256: string;
 }
 
 /**
- * Reads a share as people have it: in hexadecimal of any case or base64, alone or in one of the things that extract-shares.ts
- * knows, or as a paper copy. Both encodings are what OpenBao 2.7.2 and Vault 1.14.0 print.
+ * Parses a share in hexadecimal (any case) or base64: bare, in a format that extract-shares.ts supports, or as a paper
+ * copy. OpenBao 2.7.2 and Vault 1.14.0 print both encodings.
  * @param options.single the share is the only one of a 1 of 1, which has 32 bytes and no x.
- * @throws QuorateError `share-invalid` that says what the text looks like instead, and quotes none of it.
+ * @throws QuorateError `share-invalid`, which describes the input without quoting it.
  */
 export function parseShare(text: Secret, options: { readonly single?: boolean } = {}): Share {
   const single = options.single === true;
@@ -42,7 +42,7 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
           hint: 'Submit one share at a time. To select the second share in a file, use FILE#2.',
         });
       }
-      // In quotes, behind a label or in base64 once more, its characters would not tell what is wrong with it.
+      // Check for the other size first: character-level diagnosis fails on a quoted, labelled or double-encoded share.
       if (withShares(raw, single ? SHARE_BYTES : SINGLE_SHARE_BYTES, ({ length }) => length > 0))
         throw diagnoseShareSize({ single });
       const characters = stripWhitespaceBytes(utf8);
@@ -56,9 +56,9 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
 }
 
 /**
- * One of the shares in a text that holds several, as `encodeShareAsHex` has it; the caller wipes it.
- * @param number from 1, in the order of the text.
- * @throws QuorateError `share-invalid` when it holds fewer.
+ * Returns one share from a text that contains several, encoded as by `encodeShareAsHex`. The caller wipes it.
+ * @param number the share's position in the text, starting at 1.
+ * @throws QuorateError `share-invalid` if the text contains fewer shares.
  */
 export function selectShareByNumber(text: Secret, number: number): Secret {
   const pick = (size: number): Secret | number =>
@@ -89,15 +89,15 @@ function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint
   }
 }
 
-/** The share's text as the server takes it: lower-case hexadecimal, as ASCII bytes. The caller wipes it. */
+/** Encodes a share for the server: lower-case hexadecimal, as ASCII bytes. The caller wipes the result. */
 export function encodeShareAsHex(share: Share): Secret {
   return share.bytes.expose((bytes) => encodeSecretHex(bytes));
 }
 
 /**
- * The salted fingerprint by which a roster knows a share. With a share's hexadecimal text in $share anyone can
- * redo it: `printf %s%s "$salt" "$share" | xxd -r -p | sha256sum`.
- * @param salt 32 hexadecimal digits; random when left out.
+ * Returns the salted fingerprint that identifies a share in a roster. To reproduce it from the hexadecimal share:
+ * `printf %s%s "$salt" "$share" | xxd -r -p | sha256sum`.
+ * @param salt 32 hexadecimal digits; random by default.
  */
 export function fingerprintShare(share: Share, salt = randomBytes(SALT_BYTES).toString('hex')): Fingerprint {
   if (!/^[0-9a-f]{32}$/.test(salt))
@@ -108,7 +108,7 @@ export function fingerprintShare(share: Share, salt = randomBytes(SALT_BYTES).to
   return { salt, sha256 };
 }
 
-/** Whether `share` is the one that `fingerprint` was made of. */
+/** Reports whether `fingerprint` was computed from `share`. */
 export function matchesShareFingerprint(share: Share, fingerprint: Fingerprint): boolean {
   return fingerprintShare(share, fingerprint.salt).sha256 === fingerprint.sha256;
 }
@@ -118,7 +118,7 @@ function makeShare(bytes: Uint8Array): Share {
   const x = bytes[SHARE_BYTES - 1] ?? 0;
   if (x === 0) {
     throw new QuorateError('share-invalid', 'that is not a share: its x-coordinate (the last byte) is 0', {
-      hint: 'No server issues such a share. Check the last characters for a typing error.',
+      hint: 'Vault never issues a share whose last byte is 0. Check the last characters for a typing error.',
     });
   }
   return { bytes: new Secret(bytes), x: x.toString(16).padStart(2, '0') };

@@ -8,33 +8,36 @@ import { PeerUnsealOperation, type UnsealProgress, type UnsealRequestOptions } f
 import type { SharePromptOptions, SubmittedShare } from '../shares/share-prompt.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 
-/** What is known of one peer while shares are collected. */
+/** The state of one peer while shares are collected. */
 export interface PeerUnsealState {
   readonly peer: Peer;
   readonly unseal: PeerUnsealOperation;
-  /** What this peer has counted in the attempt under way, by x-coordinate. */
+  /** The shares that this peer has accepted in the current attempt, by x-coordinate. */
   readonly counted: Map<string, ShareRosterMatch>;
-  /** Fingerprints of shares that it has refused though they match the roster. */
+  /** Fingerprints of shares that this peer rejected although they match the roster. */
   dead: RejectedShareFingerprints;
   /**
-   * `joining`: a Raft peer that is not initialised until the first one is unsealed. `opening`: it had its last share,
-   * and is not unsealed yet. `away`: it gives no answer, or wants other shares; it is asked again before each share.
+   * `joining`: a Raft peer that stays uninitialised until the first peer is unsealed. `opening`: it has received its
+   * last share, but is not unsealed yet. `away`: it does not respond, or expects other shares; it is polled again
+   * before each share.
    */
   state: 'joining' | 'sealed' | 'opening' | 'unsealed' | 'away';
   why?: string | undefined;
-  /** With `away`: it wants another n or threshold. */
+  /** With `away`: the peer expects a different share count or threshold. */
   otherShares?: boolean | undefined;
-  /** With `away`: it gets no further share. */
+  /** With `away`: the reason why the peer gets no further share. */
   cause?: UnsealFailure['cause'];
-  /** With `opening`: whether the peer's answer to the last share was read, or only looks like it. */
+  /**
+   * With `opening`: whether the response to the last share was received, rather than inferred from the peer's status.
+   */
   answered?: boolean;
 }
 
-/** A peer that is still sealed at the end, or gave no answer, and why. */
+/** A peer that is still sealed or unreachable at the end, with the reason. */
 export interface UnsealFailure {
   readonly peer: string;
   readonly why: string;
-  /** It wants another n or threshold than the others, and was given nothing. */
+  /** The peer expects a different share count or threshold than the others, and received no shares. */
   readonly otherShares?: boolean | undefined;
   /**
    * Further shares cannot unseal it: its auto-unseal seal does not decrypt, it was removed from the Raft cluster, or it
@@ -52,13 +55,13 @@ export function createPeerUnsealState(
   return { peer, unseal: new PeerUnsealOperation(peer, seal, options), counted: new Map(), dead: new Set(), state };
 }
 
-/** A word on where a peer stands. */
+/** Returns a short description of a peer's unseal progress. */
 export function describePeerUnsealState({ state, why = 'unreachable', unseal }: PeerUnsealState): string {
   if (state === 'away') return why;
   return state === 'sealed' ? formatShareProgress(unseal.seal.progress, unseal.seal.threshold) : state;
 }
 
-/** What all of these peers have counted: whoever gave one of them gives nothing new. */
+/** Returns the shares that all these peers have accepted. Submitting one of them again adds nothing. */
 export function findSharesAcceptedByAllPeers(
   targets: readonly PeerUnsealState[],
 ): ReadonlyMap<string, ShareRosterMatch> {
@@ -66,18 +69,20 @@ export function findSharesAcceptedByAllPeers(
   return new Map([...(first?.counted ?? [])].filter(([x]) => rest.every(({ counted }) => counted.has(x))));
 }
 
-/** The shares that all of these peers have refused: nobody needs them again. */
+/** Returns the shares that all these peers have rejected, which need not be submitted again. */
 export function findSharesRejectedByAllPeers(targets: readonly PeerUnsealState[]): RejectedShareFingerprints {
   const [first, ...rest] = targets;
   return new Set([...(first?.dead ?? [])].filter((one) => rest.every(({ dead }) => dead.has(one))));
 }
 
-/** People have gone: what they gave must not wait in the peers' memory for somebody else to complete it. */
+/**
+ * Resets the peers after an input timeout, so that no submitted shares stay in memory for another client to complete.
+ */
 export async function resetUnsealProgress(
   run: CeremonyContext,
   targets: readonly { readonly peer: Peer }[],
 ): Promise<void> {
-  await recordInputTimeout(run, 'the unseal attempts are reset');
+  await recordInputTimeout(run, 'the unseal progress is reset to zero');
   for (const { peer } of targets) {
     await peer.resetUnseal().catch((error: unknown) => {
       if (!isQuorateError(error)) throw error;
@@ -92,33 +97,36 @@ export function formatPeerNameList(targets: readonly Pick<PeerUnsealState, 'peer
   return targets.map(({ peer }) => peer.name).join(', ');
 }
 
-/** Words about a peer with its name in front, unless they begin with it already, as the adapter's messages do. */
+/** Prefixes a message with the peer's name, unless it already starts with it, as the adapter's messages do. */
 export function prefixWithPeerName(peer: string, words: string): string {
   return words.startsWith(peer) ? words : `${peer}: ${words}`;
 }
 
-/** A peer that is to be unsealed, and what it last said. */
+/** A peer to unseal, with its latest seal status. */
 export interface SealedPeer {
   readonly peer: Peer;
   readonly seal: SealStatus;
 }
 
-/** Why a peer gets no shares although it is sealed; undefined when it may have them. */
+/** Returns the reason why a sealed peer must not receive shares, or undefined if it may. */
 export type ShareCountCheck = (seal: SealStatus) => string | undefined;
 
 export interface UnsealOptions {
-  /** The shares that open them. */
+  /** The share set that unseals the peers. */
   readonly set: ShareSet;
   readonly unlistedShare?: SharePromptOptions['unlistedShare'];
   readonly migrate?: boolean;
   /**
-   * Keeps the shares in memory until the end, for peers that join only once the first is unsealed.
-   * For an init, where the cluster is empty; an unseal forgets each share as soon as it was given.
+   * Keeps the shares in memory until the end, for peers that join only after the first is unsealed. Used by an init,
+   * where the cluster is empty; an unseal wipes each share as soon as it was submitted.
    */
   readonly hold?: boolean;
-  /** Shares for one peer after the other: those in the list are given first, new ones are added. The caller wipes them. */
+  /**
+   * Shares reused for one peer after another. These are submitted first, and new ones are appended. The caller wipes
+   * them.
+   */
   readonly kept?: SubmittedShare[];
-  /** Peers that do not answer, or that want other shares; each is asked again before every share. */
+  /** Peers that do not respond or expect other shares. Each is polled again before every share. */
   readonly absent?: readonly (Omit<UnsealFailure, 'peer'> & { readonly peer: Peer })[];
   readonly wants?: ShareCountCheck;
 }

@@ -13,21 +13,21 @@ import type { UnsealFailure, SealedPeer } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /**
- * Who is given shares. Each sealed peer of a cluster takes them for itself. In a namespace every peer passes them on to
- * the active one, and once that is unsealed the others follow by themselves, up to 10 s later (OpenBao 2.7.2).
+ * Selects the peers that receive shares. In a cluster, each sealed peer needs the shares itself. In a namespace, every
+ * peer forwards them to the active node, and the standbys unseal automatically up to 10 s after it (OpenBao 2.7.2).
  */
 
 const POLL_INTERVAL_MS = 500;
 
 interface UnsealTargetSelection {
   readonly sealed: readonly SealedPeer[];
-  /** Without an answer, with nothing to unseal, or removed from the cluster; they are asked again. */
+  /** Peers that are unreachable, have nothing to unseal, or were removed from the cluster. They are polled again. */
   readonly away: readonly { readonly peer: Peer; readonly why: string }[];
 }
 
 /**
- * Those that take shares now, by what the peers have just said.
- * @param joining of a cluster also those that are not initialised: they join once another is unsealed.
+ * Returns the peers that can accept shares now, based on their latest statuses.
+ * @param joining also selects a cluster's uninitialised peers, which join once another peer is unsealed.
  */
 export async function selectPeersToUnseal(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
@@ -60,9 +60,9 @@ export async function selectPeersToUnseal(
 }
 
 /**
- * Waits until the standbys have followed the active peer into an unsealed namespace. Until then a change of leadership
- * would seal it again. Peers of a cluster follow nobody.
- * @returns those that have not, and why.
+ * Waits until the namespace is unsealed on the standbys too. Until then, a failover would seal it again. Does nothing
+ * outside a namespace.
+ * @returns the peers on which it is not unsealed, with the reason.
  */
 export async function waitForNamespaceStandbys(
   run: CeremonyContext,
@@ -72,7 +72,7 @@ export async function waitForNamespaceStandbys(
   const look = async (): Promise<readonly PeerStatus[]> =>
     (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
   let behind = await look();
-  // One that does not answer at all is not waited for.
+  // Do not wait for unreachable peers.
   const isOver = (left: readonly PeerStatus[]): boolean => left.every(({ state }) => state === 'unreachable');
   if (!isOver(behind)) {
     const names = behind.map(({ peer }) => peer.name).join(', ');
@@ -83,7 +83,7 @@ export async function waitForNamespaceStandbys(
   return behind.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) }));
 }
 
-/** The namespace as if it were one peer: whichever leads answers for it, and takes the shares. */
+/** Returns a `Peer` for the namespace that sends seal status and unseal requests to the current active node. */
 export function createActiveNodeClientForNamespace(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   namespace: string,

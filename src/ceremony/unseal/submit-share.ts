@@ -7,8 +7,8 @@ import { rethrowUnexpected } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 
 /**
- * Gives one share to one peer, and takes over what came of it: a peer that fails does not stop the others.
- * @returns whether the set turned out wrong.
+ * Submits one share to one peer and updates `target` with the result. A failing peer does not stop the others.
+ * @returns whether the peer rejected the set of shares as wrong.
  */
 export async function submitShareToPeer(
   run: CeremonyContext,
@@ -66,7 +66,7 @@ async function recordReset(run: CeremonyContext, { unseal, counted }: PeerUnseal
   run.people.say(`${text}; its shares must be submitted again.`);
   await run.record({
     event: 'exception',
-    expected: 'a single unseal attempt, with an unchanged nonce',
+    expected: 'one uninterrupted unseal attempt, with the same nonce throughout',
     happened: text,
     decision: 'unseal progress restarted from zero',
     by: 'quorate',

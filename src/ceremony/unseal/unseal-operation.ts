@@ -8,10 +8,10 @@ import type {
 } from '../quorum/quorum-operation-types.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 
-/** What counts of a peer's status. */
+/** The fields of a seal status that matter for an unseal. */
 export type UnsealProgress = Pick<SealStatus, 'initialised' | 'sealed' | 'shares' | 'threshold' | 'progress' | 'nonce'>;
 
-/** Of a peer that has not answered yet. */
+/** The progress of a peer that has not responded yet. */
 export const UNKNOWN_UNSEAL_PROGRESS: UnsealProgress = {
   initialised: false,
   sealed: true,
@@ -23,17 +23,17 @@ export const UNKNOWN_UNSEAL_PROGRESS: UnsealProgress = {
 
 export interface UnsealRequestOptions {
   readonly migrate?: boolean | undefined;
-  /** Cuts calls short: a peer knows a share again that it has. */
+  /** Aborts requests. This is safe, because a peer recognises a share that it already has. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The unseal of one peer, which is an operation of its own on each. It begins with its first share. */
+/** The unseal of one peer. Each peer runs a separate operation, which starts with its first share. */
 export class PeerUnsealOperation implements QuorumOperation {
   readonly peer: string;
   readonly request: string;
   readonly knowsShares = true;
   readonly vanishes = false;
-  /** What the peer last said. */
+  /** The peer's latest status. */
   seal: UnsealProgress;
   readonly #peer: Peer;
   readonly #options: UnsealRequestOptions;
@@ -53,7 +53,7 @@ export class PeerUnsealOperation implements QuorumOperation {
     return this.standing;
   }
 
-  /** By what the peer last said. */
+  /** The progress according to the peer's latest status. */
   get standing(): ShareSubmissionProgress {
     const { sealed, nonce, progress, threshold } = this.seal;
     const state = !sealed ? 'complete' : this.#hadLast && progress === 0 ? 'opening' : 'collecting';
@@ -63,7 +63,7 @@ export class PeerUnsealOperation implements QuorumOperation {
   async give(share: Share): Promise<ShareSubmissionResponse> {
     const before = this.seal;
     const last = before.progress + 1 >= before.threshold;
-    // With one share needed, its progress is 0 before as well.
+    // With a threshold of 1, the progress is 0 before the last share too.
     this.#hadLast = last && before.progress > 0;
     const { migrate, signal } = this.#options;
     const text = encodeShareAsHex(share);
@@ -74,10 +74,10 @@ export class PeerUnsealOperation implements QuorumOperation {
       });
     } catch (error) {
       rethrowUnexpected(error);
-      // The progress is back at 0 then, which would be taken for wrong shares.
+      // This error resets the progress to 0, which would be mistaken for wrong shares.
       if (error instanceof AutoUnsealError) throw error;
       if (error.code !== 'shares-wrong') {
-        // It may say why it cannot open though the shares are right.
+        // The hint may explain why the peer cannot unseal although the shares are correct.
         const hint = error.code === 'server-error' && error.hint !== undefined ? `. ${error.hint}` : '';
         return { kind: 'unclear', code: error.code, why: `${error.message}${hint}` };
       }
@@ -89,9 +89,10 @@ export class PeerUnsealOperation implements QuorumOperation {
     }
     const { sealed, progress, nonce } = this.seal;
     if (!sealed) return { kind: 'complete', made: {} };
-    // A Raft follower that joins answers like a reset (OpenBao 2.7.2, Vault 1.14.0) and unseals some seconds later.
+    // A joining Raft follower responds as if it had been reset (OpenBao 2.7.2, Vault 1.14.0), and unseals seconds
+    // later.
     if (last && progress === 0) return { kind: 'opening', isSure: true };
-    // The server counts equal shares once.
+    // The server counts identical shares once.
     if (nonce === before.nonce && progress === before.progress) return { kind: 'again' };
     return { kind: 'counted', progress, nonce };
   }

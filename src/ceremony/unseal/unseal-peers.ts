@@ -22,7 +22,7 @@ import {
 } from './peer-unseal-state.ts';
 import { recheckUnreachablePeer, waitUntilPeersJoinedRaft, waitUntilPeersUnsealed } from './wait-for-peers.ts';
 
-/** What one run of `unsealPeers` keeps while it goes on. */
+/** The state of one `unsealPeers` call. */
 interface Attempt {
   readonly options: UnsealOptions;
   readonly targets: readonly PeerUnsealState[];
@@ -30,10 +30,10 @@ interface Attempt {
 }
 
 /**
- * Gives each share to every sealed peer side by side until all are unsealed or nobody gives another: each peer is an
- * operation of its own, and one that fails does not stop the others.
- * @returns the peers that are still sealed or gave no answer, and why.
- * @throws QuorateError what `People` throws, and what the record's writing throws.
+ * Submits each share to all sealed peers concurrently, until all are unsealed or no more shares are offered. Each peer
+ * is a separate operation, and a failing peer does not stop the others.
+ * @returns the peers that are still sealed or unreachable, with the reason.
+ * @throws QuorateError from `ParticipantInteraction` or from writing the record.
  */
 export async function unsealPeers(
   whole: CeremonyContext,
@@ -82,7 +82,7 @@ async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
   };
   await giveHeld(targets);
   for (;;) {
-    // Peers that were away may be there now; they get what is held, and all that follows.
+    // Unreachable peers may be back. They receive the held shares, and all later ones.
     const back = await Promise.all(targets.map((target) => recheckUnreachablePeer(run, target, options.wants)));
     const fresh = targets.filter((_, index) => back[index]);
     for (const target of fresh) await settleEarlierProgress(run, target);
@@ -108,7 +108,7 @@ async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
   }
 }
 
-/** What the next custodian is asked, while these peers wait for a share. */
+/** Builds the prompt for the next custodian, given the peers that are waiting for a share. */
 function buildSharePrompt(
   run: CeremonyContext,
   targets: readonly PeerUnsealState[],
@@ -132,11 +132,11 @@ function buildSharePrompt(
 
 function acceptedLine({ share, admission }: SubmittedShare): string {
   const { holder, generation } = admission;
-  if (holder === undefined) return `accepted: a share with x-coordinate ${share.x}, which is not in any roster`;
+  if (holder === undefined) return `accepted a share whose custodian is not in any roster (x-coordinate ${share.x})`;
   return `accepted from ${holder} (share ${share.x}, generation ${generation})`;
 }
 
-/** One share to several peers; a set that turns out wrong is told once, and starts again from zero. */
+/** Submits one share to several peers. A wrong set of shares is reported once, and collection restarts from zero. */
 async function giveToAll(
   run: CeremonyContext,
   attempt: Attempt,
@@ -150,7 +150,7 @@ async function giveToAll(
   await waitUntilPeersUnsealed(run, sealed);
   const wrong = sealed.filter((_, index) => refusals[index]);
   if (wrong.length === 0) return;
-  // Held shares are of the wrong set too.
+  // The held shares belong to the wrong set too.
   wipeHeld(attempt);
   for (const [index, target] of sealed.entries()) {
     if (refusals[index] !== true) continue;
@@ -165,12 +165,12 @@ async function giveToAll(
   );
 }
 
-/** Shares that a peer had before: given by this ceremony, before it was interrupted, or by somebody else. */
+/** Handles a peer's existing unseal progress, from an interrupted session of this ceremony or from another client. */
 async function settleEarlierProgress(run: CeremonyContext, target: PeerUnsealState): Promise<void> {
   const { counted, unseal } = target;
   const { progress, threshold, nonce } = unseal.seal;
   if (target.state !== 'sealed' || progress === 0) return;
-  // An attempt's nonce is its own: what was accepted under it is still there.
+  // A nonce is unique to one attempt, so the shares accepted under it are still on the peer.
   for (const [x, admission] of listAcceptedShares(run.events, nonce, unseal.peer)) counted.set(x, admission);
   if (counted.size >= progress) return;
   const choice = await run.people.foreignProgress(unseal.peer, unseal.seal);
@@ -187,7 +187,7 @@ async function settleEarlierProgress(run: CeremonyContext, target: PeerUnsealSta
     await unseal.cancel();
   } catch (error) {
     rethrowUnexpected(error);
-    // It may be gone, or unsealed by now: `recheckUnreachablePeer` finds out.
+    // The peer may be down or already unsealed: `recheckUnreachablePeer` finds out.
     target.state = 'away';
     target.why = error.message;
   }

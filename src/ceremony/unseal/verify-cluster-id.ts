@@ -5,8 +5,8 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { computeClockSkewMs, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
 
 /**
- * Records every peer as it is now, and requires that all unsealed ones show one cluster id
- * (a sealed peer does not tell its id), which is `expected` where that is known.
+ * Records the current state of every peer, and requires that all unsealed peers report the same cluster id, equal to
+ * `expected` if given. A sealed peer does not report its id.
  * @throws QuorateError `cluster-mismatch`.
  */
 export async function assertSameClusterId(

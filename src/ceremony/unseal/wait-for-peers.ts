@@ -4,20 +4,23 @@ import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-s
 import { formatPeerNameList, type PeerUnsealState, type ShareCountCheck } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
-/** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
+/** Time that a Raft peer may take to join after the first peer is unsealed, with a margin for slow disks. */
 export const RAFT_JOIN_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 250;
 const RECHECK_TIMEOUT_MS = 2000;
-/** How long a peer is given whose answer to the last share was lost: it may be joining, or the set was wrong. */
+/** Time to wait for a peer whose response to the last share was lost: it may be joining, or the shares were wrong. */
 const LOST_RESPONSE_TIMEOUT_MS = 15_000;
 
 /**
- * The diagnosis of a joining peer that does not unseal. Given again, the right shares would be refused as wrong (OpenBao
- * 2.7.2). After a mere restart, the peer never answers its last share (OpenBao 2.7.2, Vault 2.0.1).
+ * The diagnosis for a joining peer that does not unseal. If resubmitted, the correct shares would be rejected as wrong
+ * (OpenBao 2.7.2). After only a restart, the peer never responds to its last share (OpenBao 2.7.2, Vault 2.0.1).
  */
 export const RAFT_JOIN_STALLED_MESSAGE = `received its shares but is still sealed after ${RAFT_JOIN_TIMEOUT_MS / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
 
-/** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
+/**
+ * Polls a peer in the `away` state.
+ * @returns whether it is reachable, sealed, and needs all its shares again.
+ */
 export async function recheckUnreachablePeer(
   run: CeremonyContext,
   target: PeerUnsealState,
@@ -27,7 +30,7 @@ export async function recheckUnreachablePeer(
   if (target.state !== 'away' || (target.cause !== undefined && !isStalled)) return false;
   const seal = await probeSealStatus(run, target.peer);
   if (isStalled) {
-    // It gets no further share, unless it has started again with an empty data folder.
+    // The peer gets no further share, unless it was restarted with an empty data folder.
     if (seal === undefined || (seal.initialised && seal.sealed)) return false;
     target.cause = undefined;
     target.why = 'has not joined yet';
@@ -57,7 +60,7 @@ export async function recheckUnreachablePeer(
   return seal.sealed;
 }
 
-/** Waits for the peers that had their last share. */
+/** Waits for the peers that have received their last share to unseal. */
 export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: readonly PeerUnsealState[]): Promise<void> {
   const opening = targets.filter(({ state }) => state === 'opening');
   if (opening.length === 0) return;
@@ -86,7 +89,7 @@ function settleOpening(run: CeremonyContext, target: PeerUnsealState, seal: Seal
     target.cause = 'join-stalled';
     target.why = RAFT_JOIN_STALLED_MESSAGE;
   } else {
-    // Progress 0 and no nonce: that is what a wrong set, a reset and a joining follower all look like.
+    // Progress 0 without a nonce is ambiguous: wrong shares, a reset and a joining follower all look the same.
     target.state = 'sealed';
     target.counted.clear();
     run.people.say(
@@ -95,7 +98,10 @@ function settleOpening(run: CeremonyContext, target: PeerUnsealState, seal: Seal
   }
 }
 
-/** Waits until Raft peers have heard of the initialised cluster; each is `sealed` then, or `away` when that takes too long. */
+/**
+ * Waits until Raft peers have joined the initialised cluster. Each becomes `sealed` or `unsealed`, or `away` on
+ * timeout.
+ */
 export async function waitUntilPeersJoinedRaft(
   run: CeremonyContext,
   targets: readonly PeerUnsealState[],
@@ -120,7 +126,7 @@ function probeSealStatus(run: CeremonyContext, peer: Peer): Promise<SealStatus |
   return tryFetchSealStatus(peer, { signal: run.signal, timeout: RECHECK_TIMEOUT_MS });
 }
 
-/** The first status that `wanted` accepts, or undefined when none came in time. */
+/** Returns the first seal status that `wanted` accepts, or undefined on timeout. */
 async function pollSeal(
   run: CeremonyContext,
   peer: Peer,

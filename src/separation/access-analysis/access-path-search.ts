@@ -26,11 +26,11 @@ import {
   type ClusterAccessModel,
 } from './cluster-model.ts';
 
-/** How somebody gets at one node's share. */
+/** The steps by which a principal reaches one MPC node's key share. */
 export interface ShareAccessPath {
   readonly node: WalletNodeRef;
   readonly power: ShareOperation;
-  /** The last step reaches the share. One step alone is direct. */
+  /** The last step reaches the share. A path with a single step is direct access. */
   readonly steps: readonly PrivilegeEscalationStep[];
 }
 
@@ -41,7 +41,7 @@ const OPERATION_VERBS: Readonly<Record<ShareOperation, string>> = {
   destroy: 'destroys',
 };
 
-/** Everything that can be reached from some credentials on one cluster, by whatever number of steps. */
+/** Finds all key shares that a set of credentials can reach on one cluster, in any number of steps. */
 export class AccessPathSearch {
   readonly #world: ClusterAccessModel;
   readonly #evaluator: PolicyEvaluator;
@@ -51,9 +51,9 @@ export class AccessPathSearch {
   readonly #queue: TokenWithEscalationSteps[] = [];
   readonly #visited: TokenWithEscalationSteps[] = [];
   readonly #removals: RemovableDenyRuleSearch;
-  /** What takes two credentials: asked of each that there is, and of each that comes. */
+  /** Escalations that need two credentials. Each is tried with every credential, whether found earlier or later. */
   readonly #pending = new Map<string, (other: TokenWithEscalationSteps) => void>();
-  /** Namespaces in which any policy can be had, and those in which everything can. */
+  /** Namespaces in which any policy can be obtained. `#admin` holds those that are under full control. */
   readonly #policies = new Set<string>();
   readonly #attachable: {
     readonly namespace: string;
@@ -61,7 +61,7 @@ export class AccessPathSearch {
     readonly trail: readonly PrivilegeEscalationStep[];
   }[] = [];
   readonly #admin = new Set<string>();
-  /** Policies that can be written and that nobody holds. */
+  /** Policies that can be written, but that no principal holds. */
   readonly #written = new Map<NamespacedPolicyName, readonly PrivilegeEscalationStep[]>();
 
   constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
@@ -76,8 +76,8 @@ export class AccessPathSearch {
   }
 
   /**
-   * The ways to every share, the shortest found first.
-   * @param editors the same person's other credentials, which can remove a deny from these.
+   * Returns the shortest path found for each operation on each reachable share.
+   * @param editors the same person's other credentials, which can remove a deny rule from `credentials`.
    */
   from(
     credentials: readonly SimulatedVaultToken[],
@@ -95,7 +95,7 @@ export class AccessPathSearch {
     return [...this.#ways.values()];
   }
 
-  /** There is a way to everything: what comes after is no shorter. */
+  /** Whether every operation on every share has a path. Later paths cannot be shorter. */
   get #complete(): boolean {
     return this.#ways.size === this.#nodes.length * ALL_OPERATIONS.length;
   }
@@ -150,13 +150,13 @@ export class AccessPathSearch {
         );
         break;
       case 'edits':
-        // `RemovableDenyRuleSearch` has taken note of the credential.
+        // `RemovableDenyRuleSearch` has already registered the credential.
         break;
       case 'login':
         this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
         break;
       case 'mount':
-        this.#enterMount(effect.accessor, step(`controls who can log in, with ${path}`));
+        this.#enterMount(effect.accessor, step(`uses ${path} to control who can log in`));
         break;
       case 'issues':
         for (const role of this.#world.roles.filter((one) => certRoleTrustsCa(one, effect.signs)))
@@ -183,7 +183,7 @@ export class AccessPathSearch {
           this.#push(one, step(`creates a token with ${path}`));
         }
         if (finding.sudo && !hasTokenRolePolicyLists(effect.role)) {
-          this.#takePolicies(effect.role.namespace, step(`creates tokens with any policy, with ${path}`));
+          this.#takePolicies(effect.role.namespace, step(`uses ${path} to create tokens with any policy`));
         }
         this.#attach(
           effect.role.namespace,
@@ -235,7 +235,7 @@ export class AccessPathSearch {
     this.#attach(namespace, () => true, trail);
   }
 
-  /** Policies by these names can be had, whether they are there yet or not. */
+  /** Registers that policies with the accepted names can be obtained, whether or not they exist yet. */
   #attach(namespace: string, accepts: (name: string) => boolean, trail: readonly PrivilegeEscalationStep[]): void {
     this.#attachable.push({ namespace, accepts, trail });
     for (const [key, steps] of this.#written) {
@@ -244,7 +244,7 @@ export class AccessPathSearch {
     }
   }
 
-  /** A text of its own choice in a policy that somebody holds, or that it can take. */
+  /** Handles write access to a policy, which gives full control if the policy is held or can be obtained. */
   #write(key: NamespacedPolicyName, trail: readonly PrivilegeEscalationStep[]): void {
     const namespace = getPolicyNamespace(key);
     const taken = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
@@ -253,14 +253,16 @@ export class AccessPathSearch {
     else this.#written.set(key, trail);
   }
 
-  /** Asks each credential that there is, and each that comes; once for all that is called the same. */
+  /** Calls `meet` with every credential found so far or later. Only the first registration of a `name` counts. */
   #meet(name: string, meet: (other: TokenWithEscalationSteps) => void): void {
     if (this.#pending.has(name)) return;
     this.#pending.set(name, meet);
     for (const open of [...this.#visited]) meet(open);
   }
 
-  /** With `maker`, and any other credential: any policy of the namespace, where both together get it. */
+  /**
+   * Pairs `maker` with every credential, and grants any policy of the namespace if a pair can escalate through `by`.
+   */
   #together(what: string, namespace: string, maker: TokenWithEscalationSteps, by: typeof escalateViaTokenRole): void {
     const meet = by(this.#world, this.#evaluator, namespace, maker);
     this.#meet(`${what} ${namespace} ${this.#evaluator.keyOf(maker.credential)}`, (user) => {
@@ -297,7 +299,10 @@ export class AccessPathSearch {
     }
   }
 
-  /** Each of its policies alone: what another of them denies is gone. With sudo, any policy. */
+  /**
+   * Adds a child token for each single policy, which escapes the other policies' deny rules. With sudo, adds any
+   * policy.
+   */
   #makeChildren(
     { namespace, orphan }: { readonly namespace: string; readonly orphan: boolean },
     { sudo }: EffectivePermission,
@@ -312,7 +317,9 @@ export class AccessPathSearch {
     for (const key of credential.token) this.#push({ ...base, token: [key] }, trail);
   }
 
-  /** A mount can go away, and come to where a rule of somebody reads it. */
+  /**
+   * Handles remount access: a mount can be removed, or moved to a path that a reachable credential can read or write.
+   */
   #remount(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     this.#reachAll(namespace, ['destroy'], trail);
     this.#meet(`remount ${namespace}`, (reader) => {
@@ -331,8 +338,8 @@ export class AccessPathSearch {
 const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
 
 /**
- * A token role that `maker` writes, and a token by it that another credential makes: the steps to any policy of the
- * namespace, undefined where the two do not get there.
+ * Checks whether `maker` can write a token role from which another credential can create a token. The returned function
+ * gives the steps to any policy of the namespace, or undefined if the pair cannot escalate.
  */
 function escalateViaTokenRole(
   _world: ClusterAccessModel,
@@ -355,7 +362,7 @@ function escalateViaTokenRole(
   };
 }
 
-/** A way to log in that `maker` makes, and a login there that another credential writes, with policies of its choice. */
+/** Checks whether `maker` can enable an auth method in which another credential can write a role with any policies. */
 function escalateViaNewAuthMethod(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
@@ -401,16 +408,16 @@ function writesLogin(
   return undefined;
 }
 
-/** `a` and `a/b` of `a/b/role/x`: where something can be mounted, so that there is more below. */
+/** Lists the prefixes of a path as possible mount points: `a`, `a/b` and so on for `a/b/role/x`. */
 function listPathPrefixes(path: string): readonly string[] {
   const parts = path.split('/');
   return parts.map((_, index) => parts.slice(0, index + 1).join('/'));
 }
 
-/** Where no mount of secrets can be. */
+/** Top-level paths at which no secrets engine can be mounted. */
 const RESERVED_MOUNTS = new Set(['sys', 'auth', 'identity', 'cubbyhole']);
 
-/** The rules by which a path that ends so is read or overwritten, whatever mount it is below. */
+/** Finds rules that allow reading or overwriting a path that ends in `end`, under any mount. */
 function rulesAnywhere(
   rules: readonly NamespacedPolicyRule[],
   end: readonly string[],

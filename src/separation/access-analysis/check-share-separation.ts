@@ -23,16 +23,16 @@ import { buildEntityIdentityProfile, buildPersonIdentityProfile } from './identi
 import { ClusterAccessModel } from './cluster-model.ts';
 
 export interface ShareSeparationProofOptions {
-  /** Told every question that was put to a set of policies, for the second engine. */
+  /** Called for every capability query on a set of policies, so that the server's ACL engine can cross-check it. */
   readonly onProbe?: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
-  /** Proves it as if this had been done. */
+  /** Runs the proof as if this fix had been applied. */
   readonly after?: SuggestedFix;
 }
 
 /**
- * Joins the exports with where the shares are, and finds everybody who reaches too many of them. Whatever could not be
- * read, or not be understood, is a doubt, with which nothing is proved.
- * @throws QuorateError `usage` for two exports of one cluster, and when no wallet is described.
+ * Combines the policy exports with the shares' locations, and finds every principal that can reach too many shares.
+ * Data that could not be read or parsed is reported in `doubts`, which prevent a proof.
+ * @throws QuorateError `usage` for two exports of one cluster, or if no wallet is defined.
  */
 export function proveShareSeparation(
   topology: WalletTopology,
@@ -60,7 +60,7 @@ export function proveShareSeparation(
             onProbe(world, probe);
           },
     );
-    // Many can do the same: what that leads to is followed once.
+    // Many principals have equivalent credentials: search once for each distinct set.
     const followed = new Map<string, readonly ShareAccessPath[]>();
     const principals = listPrincipals(world, evaluator, topology).filter(
       ({ name }) => after?.cluster !== cluster || after.principal !== name,
@@ -105,7 +105,7 @@ export function proveShareSeparation(
     if (threshold < nodes.length) continue;
     notes.push({
       code: 'no-spare',
-      what: `${name} has no spare node: destroying one key share can stop the wallet from signing`,
+      what: `${name} has no spare node (its threshold requires every MPC node): destroying one key share can stop the wallet from signing`,
     });
   }
   return {
@@ -123,7 +123,9 @@ export function proveShareSeparation(
   };
 }
 
-/** People who could make up the key if two of their names were one person's: that is in no export. */
+/**
+ * Notes the people who could reconstruct the key if two of their names belonged to one person, which no export shows.
+ */
 function noteAssumedDistinctPeople(
   { name, threshold }: WalletShareLayout,
   people: PrincipalOwnerIndex,
@@ -138,7 +140,7 @@ function noteAssumedDistinctPeople(
   if (new Set(readers.flatMap(({ nodes }) => nodes)).size < threshold) return [];
   const names = readers.slice(0, MAX_LISTED_READERS).map(({ who }) => who);
   const more = readers.length > MAX_LISTED_READERS ? ` and ${readers.length - MAX_LISTED_READERS} more` : '';
-  const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If one person has several names, list them under people in quorate.yaml`;
+  const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If several of these names belong to one person, list them together under "people:" in quorate.yaml`;
   return [{ code: 'names-differ', what }];
 }
 
@@ -180,7 +182,10 @@ function notePrivilegedPrincipals(
   });
 }
 
-/** Two nodes of a wallet behind one root. Two names for one cluster are found by its id. */
+/**
+ * Finds nodes of a wallet that share a cluster, and so its root. Clusters are compared by id, as one may have two
+ * names.
+ */
 function findSharedClusterBreaches(
   { wallets }: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,

@@ -11,7 +11,7 @@ import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import { parseAclPolicy } from '../policy/parse.ts';
 import type { PolicyTemplateEntity, PolicyTemplateOptions } from '../policy/template.ts';
 
-/** A policy in its namespace: `team/a/|node-1`. */
+/** A policy name qualified by its namespace: `team/a/|node-1`. */
 export type NamespacedPolicyName = string;
 
 export const buildNamespacedPolicyName = (namespace: string, name: string): NamespacedPolicyName =>
@@ -22,11 +22,11 @@ export const getPolicyName = (key: NamespacedPolicyName): string => key.slice(ke
 export interface ParsedPolicy {
   readonly key: NamespacedPolicyName;
   readonly allow: PolicyTemplateOptions;
-  /** Without those that had expired when the export was made. */
+  /** The rules that had not expired at the time of the export. */
   readonly rules: readonly NamespacedPolicyRule[];
 }
 
-/** Names a rule among all of a cluster. */
+/** Builds an id for a rule that is unique within a cluster. */
 export const buildPolicyRuleId = ({ namespace, policy, path, written = path }: NamespacedPolicyRule): string =>
   [namespace, policy, written].join(' ');
 
@@ -36,7 +36,7 @@ export interface NamespacedRole extends ExportedRole {
   readonly accessor: string;
 }
 
-/** The name by which the server knows everybody who logs in by the role, where that is one name. */
+/** Returns the entity alias name of every login through the role, if all logins have the same one. */
 export function getRoleEntityAliasName({ type, kind, name, roleId }: NamespacedRole): string | undefined {
   if (type === 'approle') return roleId;
   return kind === 'user' ? name : undefined;
@@ -45,20 +45,20 @@ export function getRoleEntityAliasName({ type, kind, name, roleId }: NamespacedR
 export interface ResolvedEntity {
   readonly entity: ExportedEntity;
   readonly namespace: string;
-  /** From the entity itself and all groups that it is in, directly or not. */
+  /** The policies of the entity and of all its direct and indirect groups. */
   readonly policies: readonly NamespacedPolicyName[];
   readonly template: PolicyTemplateEntity;
 }
 
-/** One cluster as its export tells it, looked up from every side. */
+/** An indexed view of one cluster's policy export. */
 export class ClusterAccessModel {
   readonly export: ClusterPolicyExport;
   readonly policies = new Map<NamespacedPolicyName, ParsedPolicy>();
-  /** Policies whose text could not be understood. */
+  /** Policies that could not be parsed. */
   readonly strange: { readonly key: NamespacedPolicyName; readonly why: string }[] = [];
   readonly roles: readonly NamespacedRole[];
   readonly groups: readonly { readonly group: ExportedGroup; readonly namespace: string }[];
-  /** Policies that somebody has, or can be given by what stands in the export. */
+  /** Policies that are held by, or can be granted through, a token, role, group or entity in the export. */
   readonly held = new Set<NamespacedPolicyName>();
   readonly #entities = new Map<string, ResolvedEntity>();
   readonly #byAccessor = new Map<string, ResolvedEntity[]>();
@@ -73,10 +73,10 @@ export class ClusterAccessModel {
   readonly #memberships = new Map<string, string[]>();
   readonly #groupsById = new Map<string, { readonly group: ExportedGroup; readonly namespace: string }>();
 
-  /** Policies that are not as the export has them, for a change is tried. */
+  /** Policies that differ from the export because a fix is being simulated. */
   readonly changed = new Set<NamespacedPolicyName>();
 
-  /** @param without a rule that is left out, by `buildPolicyRuleId`. */
+  /** @param without the `buildPolicyRuleId` of a rule to omit. */
   constructor(exported: ClusterPolicyExport, without?: string) {
     this.export = exported;
     const { namespaces } = exported;
@@ -110,22 +110,22 @@ export class ClusterAccessModel {
     return this.#mounts.get(accessor);
   }
 
-  /** `approle`, `oidc`; empty for a way to log in that is not there any more. */
+  /** Returns an auth method's type, such as `approle` or `oidc`; empty if the auth method no longer exists. */
   mountType(accessor: string): string {
     return this.#mounts.get(accessor)?.type ?? '';
   }
 
-  /** What hands out policies at a way to log in. */
+  /** Returns the roles, users and groups that grant policies in an auth method. */
   rolesAt(accessor: string): readonly NamespacedRole[] {
     return this.#rolesAt.get(accessor) ?? [];
   }
 
-  /** Those of them that let in more than one. */
+  /** Returns the subset of `rolesAt` that admits more than one identity. */
   openRolesAt(accessor: string): readonly NamespacedRole[] {
     return this.#openRolesAt.get(accessor) ?? [];
   }
 
-  /** By its id, or by that of one that was merged into it. */
+  /** Looks up an entity by its id, or by the id of an entity that was merged into it. */
   entity(id: string): ResolvedEntity | undefined {
     return this.#entities.get(id);
   }
@@ -138,12 +138,12 @@ export class ClusterAccessModel {
     return this.#byAccessor.get(accessor) ?? [];
   }
 
-  /** Those that log in at a mount under that name, in whatever case. */
+  /** Returns the entities that have this alias name in an auth method, ignoring case. */
   entitiesNamed(accessor: string, name: string): readonly ResolvedEntity[] {
     return this.#byAlias.get(`${accessor} ${name.toLowerCase()}`) ?? [];
   }
 
-  /** The policies of a group's members: its own, and those of the groups that it is in. */
+  /** Returns the policies of a group's members: the group's own and those of its ancestors. */
   groupPolicies(id: string): readonly NamespacedPolicyName[] {
     return this.#upwards([id]).flatMap(({ group, namespace }) => buildNamespacedPolicyNames(namespace, group.policies));
   }
@@ -196,7 +196,7 @@ export class ClusterAccessModel {
     }
   }
 
-  /** These groups, and all that they are in. */
+  /** Returns these groups and all their ancestors. */
   #upwards(ids: readonly string[]): readonly { readonly group: ExportedGroup; readonly namespace: string }[] {
     const all = new Set(ids);
     for (const id of all) for (const parent of this.#parents.get(id) ?? []) all.add(parent);
@@ -211,7 +211,7 @@ export class ClusterAccessModel {
       add(namespace, policies);
       add(namespace, identityPolicies);
     }
-    // Whoever logs in has it, unless the role says otherwise.
+    // Every login gets the default policy, unless the role disables it.
     for (const { path } of this.export.namespaces) add(path, ['default']);
     for (const role of this.roles) {
       add(role.namespace, role.policies);
@@ -243,17 +243,17 @@ function append<V>(map: Map<string, V[]>, key: string, value: V): void {
   else there.push(value);
 }
 
-/** What somebody holds at one moment: a token's own policies, and those of who it belongs to. */
+/** A simulated token, with its token policies and its identity policies. */
 export interface SimulatedVaultToken {
-  /** Where the token lives: a token without sudo makes others only there. */
+  /** The token's namespace. Without sudo, it can create tokens only there. */
   readonly namespace: string;
   readonly token: readonly NamespacedPolicyName[];
   readonly identity: readonly NamespacedPolicyName[];
   readonly entity?: ResolvedEntity;
-  /** The role by which the holder can log in again; none for a bare token. */
+  /** The role through which the holder can log in again; absent for a bare token. */
   readonly role?: NamespacedRole;
   /** The id of the group that provides the identity policies, for a member without a known entity. */
   readonly group?: string;
-  /** It gives its entity whatever name and metadata it likes. */
+  /** Set if the holder can choose any name and metadata for its entity. */
   readonly isFree?: true;
 }

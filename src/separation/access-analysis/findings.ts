@@ -1,10 +1,10 @@
 import type { WalletNodeRef } from '../key-share-locations.ts';
 import type { ShareOperation } from './sensitive-endpoints.ts';
 
-/** What breaks the separation. Codes are a public contract: never renamed or reused. */
+/** Codes of separation breaches. They are a public contract: never rename or reuse one. */
 type BreachCode = 'read-threshold' | 'destroy-threshold' | 'shared-cluster' | 'custodians-overlap';
 
-/** What keeps a proof from being one: somebody has to look, or to read more. */
+/** Codes of gaps that prevent a proof until they are reviewed, or more data is exported. */
 type UnverifiedCode =
   | 'export-missing'
   | 'export-partial'
@@ -19,7 +19,7 @@ type UnverifiedCode =
   | 'engines-disagree'
   | 'logins-uncertain';
 
-/** What is shown, and breaks nothing. */
+/** Codes of informational notes, which do not affect the result. */
 type NoteCode =
   | 'shared-root-accepted'
   | 'no-spare'
@@ -31,7 +31,7 @@ type NoteCode =
   | 'signature-unchecked'
   | 'server-not-asked';
 
-/** A link of the chain to a share, for people and programs. */
+/** One step of a path to a share, as it appears in reports and JSON output. */
 export interface ReportedEscalationStep {
   readonly text: string;
   readonly policy?: string;
@@ -47,13 +47,13 @@ export interface ReportedAccessPath {
   readonly steps: readonly ReportedEscalationStep[];
 }
 
-/** A change that may end a breach: without one rule, or without one login as it is. */
+/** A change that may resolve a breach, simulated by omitting one rule or one principal. */
 export interface SuggestedFix {
   readonly cluster: string;
   readonly text: string;
-  /** As `buildPolicyRuleId` names it. */
+  /** The `buildPolicyRuleId` of the rule to omit. */
   readonly rule?: string;
-  /** By its name. */
+  /** The name of the principal to omit. */
   readonly principal?: string;
 }
 
@@ -61,13 +61,13 @@ export interface ShareSeparationBreach {
   readonly code: BreachCode;
   readonly wallet?: string;
   readonly who: string;
-  /** One sentence. */
+  /** A one-sentence description. */
   readonly what: string;
   readonly nodes: readonly WalletNodeRef[];
-  /** For each node, one way there. */
+  /** One access path for each node. */
   readonly ways: readonly ReportedAccessPath[];
   readonly mend: string;
-  /** The smallest first; the first is `mend` as long as none was tried. */
+  /** Candidate fixes, smallest first. Until they are simulated, `mend` is the text of the first. */
   readonly changes?: readonly SuggestedFix[];
 }
 
@@ -84,7 +84,7 @@ export interface ShareSeparationReportNote {
   readonly what: string;
 }
 
-/** A line of the table: what somebody can do to each node's share. */
+/** A row of the access matrix: the operations that one person can perform on each node's share. */
 export interface AccessMatrixRow {
   readonly who: string;
   readonly clusters: readonly string[];
@@ -94,7 +94,7 @@ export interface AccessMatrixRow {
 
 export type ShareAccessKind = 'login' | 'seal' | 'backup';
 
-/** Custodians of whom `threshold` together can read a node's share. */
+/** A group of custodians, any `threshold` of whom can together read a node's share. */
 interface ReportedQuorum extends WalletNodeRef {
   readonly kind: Exclude<ShareAccessKind, 'login'>;
   readonly threshold: number;
@@ -120,14 +120,14 @@ export interface ShareSeparationProof {
   readonly rows: readonly AccessMatrixRow[];
   readonly custodians: readonly ReportedQuorum[];
   readonly smallestSets: readonly SmallestColludingSet[];
-  /** How many were looked at. */
+  /** The number of principals that were analysed. */
   readonly principals: number;
 }
 
-/** Names of others that are told beside a breach. */
+/** Maximum number of other principals listed with a breach. */
 const MAX_LISTED_NAMES = 10;
 
-/** Breaches of one kind with one cure: one of them is told whole, of the others who they are of. */
+/** Groups breaches with the same code, wallet and fix. The first is reported in full, the others only by name. */
 export function groupSimilarBreaches(
   breaches: readonly ShareSeparationBreach[],
 ): readonly { readonly breach: ShareSeparationBreach; readonly others?: string }[] {

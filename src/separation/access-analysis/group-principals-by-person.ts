@@ -9,37 +9,37 @@ import {
   type IdentityProfile,
 } from './identity-matching.ts';
 
-/** A principal, and what it reaches. */
+/** A principal and its paths to key shares. */
 export interface PrincipalAccess {
   readonly principal: Principal;
   readonly ways: readonly ShareAccessPath[];
 }
 
-/** What can be one somebody's, on whatever clusters. */
+/** A set of principals, on any clusters, that may belong to one person or workload. */
 export interface PrincipalOwner {
-  /** What it is called in the table. */
+  /** The name shown in the access matrix. */
   readonly name: string;
   readonly parts: readonly PrincipalAccess[];
 }
 
-/** A login with whom it lets in. */
+/** A principal with the constraints on who can log in as it. */
 interface OwnedPrincipal extends IdentityWithLoginConstraints {
   readonly part: PrincipalAccess;
-  /** Who has it, where that is one somebody. */
+  /** The principal's owner, if there is exactly one. */
   readonly owner?: string;
 }
 
-/** Somebody whose names nobody has told. */
+/** Placeholder for an owner whose names are not known. */
 const UNKNOWN_OWNER = 'somebody else';
 
-/** Everybody who is in the exports, and who may be whom. */
+/** Index of the exported principals by the person or workload that owns, or may own, them. */
 export class PrincipalOwnerIndex {
   readonly #logins: readonly OwnedPrincipal[];
   readonly #owners = new Map<PrincipalAccess, unknown>();
-  /** Who has a login of that name. */
+  /** The distinct owners of each principal name. */
   readonly #often = new Map<string, Set<unknown>>();
 
-  /** @param known who is known to be one by several names, be there nothing that they reach by some of them. */
+  /** @param known identities known by several names, including names that reach no share. */
   constructor(all: readonly PrincipalAccess[], known: readonly IdentityProfile[]) {
     const reaching = all.filter(({ ways }) => ways.length > 0);
     const names = groupNamesOfSamePerson([...reaching.map(({ principal }) => principal.whom), ...known]);
@@ -67,7 +67,7 @@ export class PrincipalOwnerIndex {
     }
   }
 
-  /** Everybody by themselves: logins that are known to be one's, and each other one. */
+  /** Returns one entry per known owner with all their principals, and one entry for each remaining principal. */
   each(): readonly PrincipalOwner[] {
     const byOwner = Map.groupBy(this.#logins, ({ owner }) => owner);
     const others = byOwner.get(undefined) ?? [];
@@ -76,9 +76,10 @@ export class PrincipalOwnerIndex {
   }
 
   /**
-   * All that can be one somebody's and is `enough`: by themselves where that does, else with what nothing keeps them
-   * from. For what anybody can do, nobody is accused in particular.
-   * @param enough more of them are never less.
+   * Returns the sets of principals that may have one owner and satisfy `enough`: an owner's own principals if they
+   * suffice, otherwise extended by compatible ones without a single owner. If the latter suffice alone, no owner is
+   * named.
+   * @param enough must be monotonic: adding principals never makes it false.
    */
   reaching(enough: Enough): { readonly persons: readonly PrincipalOwner[]; readonly isWhole: boolean } {
     const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (some) => enough(partsOf(some)));
@@ -96,14 +97,14 @@ export class PrincipalOwnerIndex {
   }
 
   #personOf(parts: readonly PrincipalAccess[]): PrincipalOwner {
-    // A token is told by a number; whoever has it by another login too has a better name.
+    // A token is identified only by a number, so prefer the name of another of the owner's principals.
     const isToken = ({ principal: { kind } }: PrincipalAccess): boolean => kind === 'token';
     const known = [...parts.filter((part) => !isToken(part)), ...parts.filter(isToken)];
     const names = [...new Set(known.map(({ principal }) => principal.name))];
     const [one = ''] = names;
-    // Two that are called alike, and are not known to be the same, are distinguished by where they are.
+    // Add the cluster to distinguish principals that have the same name but are not known to have the same owner.
     const where = (this.#often.get(one)?.size ?? 0) > 1 ? ` on ${known[0]?.principal.cluster ?? ''}` : '';
-    // What nothing keeps somebody from is named; other names of theirs are counted.
+    // Count the other names of a single owner, but list the names of principals that are merely compatible.
     const isOne = new Set(parts.map((part) => this.#owners.get(part))).size === 1;
     const others = isOne ? ` +${names.length - 1}` : ` and ${names.slice(1).join(' and ')}`;
     return { name: `${one}${where}${names.length > 1 ? others : ''}`, parts };
@@ -116,7 +117,7 @@ function partsOf(logins: readonly OwnedPrincipal[]): readonly PrincipalAccess[] 
   return logins.map(({ part }) => part);
 }
 
-/** As few as do, the first ones rather than later ones. */
+/** Returns a minimal subset that satisfies `enough`, preferring earlier principals. */
 function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): readonly PrincipalAccess[] {
   const needed: PrincipalAccess[] = [];
   let left = parts;
@@ -133,7 +134,7 @@ function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): 
   return needed;
 }
 
-/** `alice` is `alice@example.com`, wherever both are. */
+/** Groups the names that belong to one person. `alice` and `alice@example.com` are joined if both occur. */
 export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): NamesGroupedByPerson {
   const names = new NamesGroupedByPerson();
   for (const { names: own, oneOf } of all) {
@@ -153,7 +154,7 @@ function ownerOf({ names: own }: IdentityProfile, names: NamesGroupedByPerson): 
   return first === undefined ? undefined : names.of(first);
 }
 
-/** Who they are of those that have a name, and somebody else where they may be called otherwise too. */
+/** Returns the named owners that match `oneOf`, plus `UNKNOWN_OWNER` if other names can match too. */
 function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: NamesGroupedByPerson): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];

@@ -2,28 +2,28 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { ExportedEntity } from '../cluster-policy-export-schema.ts';
 import type { ResolvedEntity, NamespacedRole, ClusterAccessModel } from './cluster-model.ts';
 
-/** Whom a login lets in, or who somebody is. */
+/** Describes an identity, or the set of identities that a role admits. */
 export interface IdentityProfile {
-  /** All names of the one that it is. Nobody else has one of them. */
+  /** All names of a single identity. No other identity has any of them. */
   readonly names?: readonly string[];
-  /** Names of which they have one, as far as their names are known; `*` is any text. */
+  /** Name patterns, one of which each admitted identity matches, if names are known. `*` matches any text. */
   readonly oneOf?: readonly string[];
-  /** A token has several names of its owner: a role that asks for another of them can let in the same one. */
+  /** A JWT carries several names of its owner, so a role that binds another of them can admit the same identity. */
   readonly isCalledOtherwise?: true;
   readonly kinds: readonly IdentityKind[];
   readonly marks: LoginConstraints;
 }
 
-/** A machine has a secret of one cluster; a job and a person have what somebody else signs, or what they know. */
+/** A machine holds a secret of one cluster. A job or a person holds an externally signed credential, or a password. */
 export type IdentityKind = 'person' | 'job' | 'machine';
 
-/** Anybody at all. */
+/** Matches every identity. */
 const ANY_IDENTITY: IdentityProfile = { kinds: ['person', 'job', 'machine'], marks: {} };
 
 const HUMAN_AUTH_TYPES = new Set(['userpass', 'ldap', 'radius', 'kerberos']);
-/** Claims by which people are called, the clearest first. */
+/** Claims that name a person, most specific first. */
 const NAME_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name', 'username', 'user', 'login', 'sub'];
-/** Claims by which jobs are known, at GitHub, GitLab and Kubernetes. */
+/** Claims that identify a job on GitHub, GitLab and Kubernetes. */
 const JOB_CLAIMS = [
   'repository',
   'repository_id',
@@ -37,32 +37,32 @@ const JOB_CLAIMS = [
   '/kubernetes.io/serviceaccount/name',
   '/kubernetes.io/serviceaccount/uid',
 ];
-/** Of these a token has one value. Of all others, groups and the like, it can have several at once. */
+/** Claims that have one value per JWT. All others, such as groups, can have several values at once. */
 const SINGLE_VALUED_CLAIMS = new Set([...NAME_CLAIMS, ...JOB_CLAIMS, 'oid', 'client_id', 'azp', 'appid']);
 const JOB_SUBJECT = /^(?:repo|project_path|system:serviceaccount|organization|spiffe):/i;
 
-/** By the mount, which no other cluster has. */
+/** Builds a name that is scoped to one auth method of one cluster. */
 function localName(world: ClusterAccessModel, accessor: string, name: string): string {
   return `login ${world.export.clusterId} ${accessor} ${name.toLowerCase()}`;
 }
 
-/** `CORP\alice` is `alice@corp`. */
+/** Normalises a person's name: `CORP\alice` becomes `alice@corp`. */
 function personName(name: string): string {
   const plain = name.normalize('NFKC').toLowerCase().trim();
   const [domain, user, ...more] = plain.split('\\');
   return `person ${user === undefined || more.length > 0 ? plain : `${user}@${domain ?? ''}`}`;
 }
 
-/** The name that stands for who logs in so, on whatever cluster. */
+/** Returns a name that identifies the same person or job on every cluster, if there is one. */
 function commonName(type: string, issuer: string, name: string): string | undefined {
   if (type === 'kubernetes') return undefined;
   return JOB_SUBJECT.test(name) ? `job ${issuer} ${name}` : personName(name);
 }
 
 /**
- * Whom a role lets in.
- * @param isNode it is the login of a node, as `quorate.yaml` describes it: nobody else's, unless the export says that it
- * is open, or whose tokens it takes.
+ * Describes the identities that a role admits.
+ * @param isNode whether `quorate.yaml` names it as an MPC node's role. It is then assumed to admit only that node,
+ * unless the export shows that it needs no secret id, or which JWT issuers it trusts.
  */
 export function buildRoleIdentityProfile(
   world: ClusterAccessModel,
@@ -77,7 +77,7 @@ export function buildRoleIdentityProfile(
     return { names: [`node ${fixed[0] ?? ''} ${role.mount}${name}`], kinds: ['machine'], marks: {} };
   }
   if (kind === 'user') return { names: [...fixed, personName(name)], kinds: ['person'], marks: {} };
-  // Who is in the groups of a directory is not in the export.
+  // The export does not list the members of a directory's groups.
   if (HUMAN_AUTH_TYPES.has(type)) return { kinds: ['person'], marks: {} };
   if (type === 'kubernetes') return { kinds: ['job'], marks: { ...issuerMarks(trusts), ...serviceAccount(bound) } };
   if (type === 'cert') return buildCertificateProfile(bound);
@@ -86,7 +86,7 @@ export function buildRoleIdentityProfile(
 
 function serviceAccount(bound: NamespacedRole['bound']): LoginConstraints {
   const [names, namespaces] = [bound['bound_service_account_names'], bound['bound_service_account_namespaces']];
-  // A selector lets in namespaces that are not named.
+  // A selector admits namespaces that are not listed.
   const open = bound['bound_service_account_namespace_selector'] !== undefined;
   return {
     ...omitUndefined({ 'service account': names }),
@@ -119,12 +119,12 @@ function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly st
   return {
     ...(oneOf === undefined ? {} : { oneOf, isCalledOtherwise: true }),
     kinds: isJob ? ['job'] : ['person', 'job'],
-    // People can have accounts with several issuers; a job has its tokens of one.
+    // A person can have accounts with several issuers, but a job gets its JWTs from one.
     marks: isJob ? { ...marks, ...issuerMarks(trusts) } : marks,
   };
 }
 
-/** An issuer is told by its name or by its keys: only what is told in the same way can be compared. */
+/** Builds separate constraints for issuers identified by name and by key, because the two cannot be compared. */
 function issuerMarks(trusts: readonly string[] = []): LoginConstraints {
   const [names, keys] = ['issuer:', 'key:'].map((start) => trusts.filter((one) => one.startsWith(start)));
   return {
@@ -138,7 +138,7 @@ function claimOf(key: string, values: readonly string[]): readonly (readonly [st
   return key.startsWith('claim ') ? [[key.slice('claim '.length), values]] : [];
 }
 
-/** Who an entity is, by its own name and those of its logins. */
+/** Describes an entity's identity, from its own name and those of its aliases. */
 export function buildEntityIdentityProfile(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
   const kinds = new Set<IdentityKind>(hasGeneratedName(entity) ? [] : ['person']);
   const names = entity.aliases.flatMap(({ name, mountAccessor }) => {
@@ -157,22 +157,24 @@ export function buildEntityIdentityProfile(world: ClusterAccessModel, { entity }
   return { names: [`entity ${world.export.clusterId} ${entity.id}`, ...own, ...names], kinds: [...kinds], marks: {} };
 }
 
-/** What the server calls an entity that it makes at a first login. */
+/** Reports whether the entity has the name that the server generates at a first login. */
 function hasGeneratedName({ name }: ExportedEntity): boolean {
   return /^entity_[0-9a-f]{8}$/.test(name);
 }
 
-/** Somebody who has all these names. */
+/** Describes a person who has all these names. */
 export function buildPersonIdentityProfile(names: readonly string[]): IdentityProfile {
   return { names: names.map(personName), kinds: ['person'], marks: {} };
 }
 
-/** Whoever has the token. */
+/** Describes the unknown holder of a token. */
 export function buildTokenIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { names: [`token ${world.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
 }
 
-/** Whom a directory or an issuer puts into a group: that is not in the export. */
+/**
+ * Describes an external group's members. A directory or a JWT issuer defines them, so the export does not list them.
+ */
 export function buildGroupIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { kinds: HUMAN_AUTH_TYPES.has(world.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
 }
@@ -183,8 +185,8 @@ function trustsOf(world: ClusterAccessModel, accessor: string): readonly string[
 }
 
 /**
- * What is so of whom a login lets in: for each mark the values of which they have one, where `*` is any text. What is not
- * marked can be anything: what is not known separates nobody.
+ * Constraints on the identities that a role admits: for each attribute, the allowed values, where `*` matches any text.
+ * An attribute without a constraint can have any value, so missing information never separates two identities.
  */
 export type LoginConstraints = Readonly<Record<string, readonly string[]>>;
 
@@ -192,20 +194,20 @@ export interface IdentityWithLoginConstraints {
   readonly marks: LoginConstraints;
 }
 
-/** How many steps a search may take before it gives up. */
+/** Maximum number of steps before a search gives up. */
 const MAX_SEARCH_STEPS = 2_000_000;
 
 interface CompatibleIdentitySets<T> {
-  /** Each set can be one somebody's, and nothing can be added to it. */
+  /** Maximal sets of principals that may belong to one identity. */
   readonly sets: readonly (readonly T[])[];
-  /** False where there were too many to look at all. */
+  /** False if the search was cut short because there were too many combinations. */
   readonly isWhole: boolean;
   readonly steps: number;
 }
 
 /**
- * All logins that can be one somebody's together, in every way in which marks separate some. Sets that are not
- * `enough` are not looked into.
+ * Groups principals into all maximal sets whose constraints one identity could satisfy. Sets that are not `enough` are
+ * pruned.
  */
 export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints>(
   all: readonly T[],
@@ -228,7 +230,7 @@ export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints
   return { sets, isWhole: steps <= MAX_SEARCH_STEPS, steps };
 }
 
-/** The mark that most have, of those that separate some. */
+/** Returns the most common constraint whose values differ among the principals. */
 function findSeparatingConstraint(
   some: readonly IdentityWithLoginConstraints[],
   settled: readonly string[],
@@ -248,8 +250,8 @@ function findSeparatingConstraint(
 }
 
 /**
- * Who is let in for each value of a mark. A text that several globs allow is looked at by the narrowest of them: a wider
- * one lets it in too.
+ * Lists the admitted principals for each value of a constraint. Text that several globs allow is represented by the
+ * narrowest of them, because the wider ones admit it too.
  */
 function partitionByConstraint<T extends IdentityWithLoginConstraints>(
   some: readonly T[],
@@ -285,11 +287,11 @@ function append<T>(map: Map<string, Set<T>>, key: string, value: T): void {
   else there.add(value);
 }
 
-/** Names, and which of them are known to be of one somebody. */
+/** A union-find structure of the names that are known to belong to the same identity. */
 export class NamesGroupedByPerson {
   readonly #parents = new Map<string, string>();
 
-  /** Says that all these are one's. */
+  /** Records that all these names belong to one identity. */
   join(names: readonly string[]): void {
     const [first, ...more] = names;
     if (first === undefined) return;
@@ -297,7 +299,7 @@ export class NamesGroupedByPerson {
     this.of(first);
   }
 
-  /** One name for everybody: the same for all names that were joined. */
+  /** Returns the canonical name, which is the same for all joined names. */
   of(name: string): string {
     let at = name;
     for (let above = this.#parents.get(at); above !== undefined && above !== at; above = this.#parents.get(at)) {
@@ -307,17 +309,17 @@ export class NamesGroupedByPerson {
     return at;
   }
 
-  /** Every name that was told. */
+  /** Returns every known name. */
   all(): readonly string[] {
     return [...this.#parents.keys()];
   }
 }
 
-/** Texts in which `*` stands for any text, of any length. */
+/** Glob matching, where `*` matches any text of any length. */
 
 /**
- * Whether every text that `inner` stands for is one of `outer`'s. It goes back to the last star, in time that grows with both
- * lengths multiplied.
+ * Reports whether `outer` matches every text that `inner` matches. It backtracks only to the last star, so the time is
+ * at most proportional to the product of both lengths.
  */
 export function globCovers(outer: string, inner: string): boolean {
   let [at, position, star, from] = [0, 0, -1, 0];
@@ -339,11 +341,11 @@ export function globCovers(outer: string, inner: string): boolean {
   return at === outer.length;
 }
 
-/** Whether some text is one of both. */
+/** Reports whether some text matches both globs. */
 export function globsOverlap(one: string, other: string): boolean {
   if (!one.includes('*')) return globCovers(other, one);
   if (!other.includes('*')) return globCovers(one, other);
-  // Both have a star: what stands before the first and after the last must fit, and all between can follow each other.
+  // Both have a star, so only their prefixes and suffixes must be compatible: the middle parts can follow each other.
   const [a, b] = [endsOf(one), endsOf(other)];
   return (
     (a.start.startsWith(b.start) || b.start.startsWith(a.start)) && (a.end.endsWith(b.end) || b.end.endsWith(a.end))

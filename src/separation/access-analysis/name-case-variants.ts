@@ -1,8 +1,9 @@
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 
 /**
- * Lists ways to write a name that the server matches without regard to case. Policy paths are case-sensitive, so a rule
- * for the name as stored does not cover the others: all in upper case, or only the last letter, which keeps a prefix.
+ * Lists spellings of a name that the server matches case-insensitively. Policy paths are case-sensitive, so a rule for
+ * the stored name does not cover the variants: all upper case, or only the last letter changed, which preserves a
+ * prefix.
  */
 export function listNameCaseVariants(name: string): readonly string[] {
   const lastLetterChanged = name.replace(/[a-z](?=[^a-z]*$)/i, (letter) =>

@@ -1,37 +1,37 @@
 import { hasSegmentWildcard, matchesSegmentRule } from '../policy/acl.ts';
 
-/** A name that nobody gave to anything: where a rule allows it, it allows any that no other rule speaks of. */
+/** A name that no resource has. If a rule allows it, the rule allows every name that no other rule matches. */
 export const ANY_NAME_PLACEHOLDER = 'quorate-any-name';
-/** What such a name can begin with, so that another rule does not speak of it. */
+/** Prefixes for the placeholder, to keep it from matching other rules. */
 const PLACEHOLDER_PREFIXES = [
   '',
   ...[...'abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_'].map((one) => `${one}.`),
 ];
-/** In no rule. */
+/** A character that appears in no rule. */
 const UNMATCHED_MARKER = '\u{10fffd}';
 
-/** A kind of path: `auth/approle/role/` `{}` `/secret-id`. At most one name in it is open. */
+/** An API path pattern with at most one variable name, such as `auth/approle/role/{}/secret-id`. */
 export interface ApiPathPattern {
   readonly segments: readonly string[];
-  /** Which segment is the open name; -1 for none. */
+  /** Index of the variable segment; -1 if there is none. */
   readonly open: number;
-  /** The name can be several segments; then it is the last. */
+  /** Whether the name can span several segments. It is then the last part of the path. */
   readonly rest: boolean;
 }
 
-/** `auth/approle/role/{}/secret-id`, `sys/raw/{...}`. */
+/** Parses a pattern such as `auth/approle/role/{}/secret-id` or `sys/raw/{...}`. */
 export function parseApiPathPattern(path: string): ApiPathPattern {
   const segments = path.split('/');
   const rest = segments.at(-1) === '{...}';
   return { segments, open: rest ? segments.length - 1 : segments.indexOf('{}'), rest };
 }
 
-/** The path of this kind with that name. */
+/** Returns the pattern's path with `name` substituted. */
 export function fillApiPathPattern({ segments, open }: ApiPathPattern, name: string): string {
   return open < 0 ? segments.join('/') : segments.map((part, index) => (index === open ? name : part)).join('/');
 }
 
-/** The path of a rule, cut up once. */
+/** A policy rule's path, split into segments. */
 export interface PolicyRulePath {
   readonly parts: readonly string[];
   readonly isPrefix: boolean;
@@ -50,8 +50,8 @@ export function ruleCoversPath(rule: PolicyRulePath, path: string): boolean {
 }
 
 /**
- * The most general name with which the rule speaks of a path of this kind: the one in the rule, or one that nobody has.
- * Undefined when it speaks of none; empty when the kind has no open name.
+ * Returns the most general name for which the rule matches the pattern: the name in the rule, or a placeholder. Returns
+ * undefined if the rule never matches, and an empty string if the pattern has no variable name.
  */
 export function findResourceNameMatchedByRule(
   { parts, isPrefix, wild }: PolicyRulePath,
@@ -81,15 +81,15 @@ export function findResourceNameMatchedByRule(
     const own = (rest ? parts.slice(index) : [part])
       .map((one) => (wild && one === '+' ? ANY_NAME_PLACEHOLDER : one))
       .join('/');
-    // Where the rule's text is cut off, anything may follow.
+    // After a prefix rule's text, anything may follow.
     name = isPrefix && (rest || cut) ? own + ANY_NAME_PLACEHOLDER : own;
   }
   return open >= 0 && name === '' ? undefined : name;
 }
 
 /**
- * A name for each way in which the rules together can treat a path of this kind: those in the rules, and for each
- * wildcard one that as few other rules as possible speak of.
+ * Lists one name for each way in which the rules can treat a path of this pattern: the names in the rules, and for each
+ * wildcard a placeholder that matches as few other rules as possible.
  */
 export function listResourceNamesMatchedByRules(
   rules: readonly PolicyRulePath[],
@@ -111,7 +111,7 @@ export function listResourceNamesMatchedByRules(
   });
 }
 
-/** A path with a name that nobody has, for people. */
+/** Replaces the placeholder names in a path with an ellipsis, for display. */
 export function formatPlaceholderPath(path: string): string {
   return path.replaceAll(new RegExp(`(?:\\w\\.|${UNMATCHED_MARKER})?${ANY_NAME_PLACEHOLDER}`, 'gu'), '…');
 }

@@ -28,7 +28,7 @@ import {
 } from './cluster-model.ts';
 import type { SensitiveEndpointEffect, SensitiveEndpoint } from './sensitive-endpoints.ts';
 
-/** One permission that leads somewhere. */
+/** A granted permission that leads to a share, directly or through escalation. */
 export interface EffectivePermission {
   readonly effect: SensitiveEndpointEffect;
   /** The request's path, from the root. */
@@ -37,13 +37,15 @@ export interface EffectivePermission {
   readonly sudo: boolean;
 }
 
-/** What a question was, for the second engine. */
+/** A capability query, kept for the cross-check with the server's ACL engine. */
 export interface CapabilityProbe {
   readonly credential: SimulatedVaultToken;
   readonly path: string;
 }
 
-/** A policy's rules, filled in for who holds it; undefined where one is not there for them. */
+/**
+ * Returns a policy's rules with the templates rendered for its holder. A rule that does not apply becomes undefined.
+ */
 export function renderPolicyRules(
   { rules, allow }: ParsedPolicy,
   { entity, isFree }: SimulatedVaultToken,
@@ -54,7 +56,7 @@ export function renderPolicyRules(
   });
 }
 
-/** The rules of what somebody holds, by policy, as `renderPolicyRules`. */
+/** Returns a token's rules by policy, rendered as by `renderPolicyRules`. */
 export function renderTokenPolicyRules(
   world: ClusterAccessModel,
   credential: SimulatedVaultToken,
@@ -65,7 +67,7 @@ export function renderTokenPolicyRules(
   });
 }
 
-/** What `make` gives for each key, made once. */
+/** Caches the result of `make` for each key. */
 function memoise<K, V>(make: (key: K) => V): (key: K) => V {
   const known = new Map<K, V>();
   return (key) => {
@@ -75,12 +77,12 @@ function memoise<K, V>(make: (key: K) => V): (key: K) => V {
   };
 }
 
-/** Says what credentials on one cluster lead to; every set of policies is looked at once. */
+/** Computes the sensitive permissions of credentials on one cluster. Each set of policies is evaluated only once. */
 export class PolicyEvaluator {
   readonly #world: ClusterAccessModel;
   readonly #interests = new Map<NamespacedPolicyName, readonly RuleTarget[]>();
   readonly #templated = new Set<NamespacedPolicyName>();
-  /** The targets that a policy's templated rules cover, whether these allow anything or not. */
+  /** The targets that a policy's templated rules cover, whether or not those rules allow anything. */
   readonly #templatedTargets = new Map<NamespacedPolicyName, Set<SensitiveEndpoint>>();
   readonly #known = new Map<string, Evaluation>();
   /** Weak, because a search creates many short-lived credentials. */
@@ -96,7 +98,7 @@ export class PolicyEvaluator {
   ) {
     this.#world = world;
     this.#onProbe = onProbe;
-    // Most rules are compared with the few targets whose path begins as theirs.
+    // Index the targets by first path segment, so that most rules are compared with only a few.
     const byStart = Map.groupBy(targets, ({ path }) => path.segments[0] ?? '');
     for (const { key, rules } of world.policies.values()) {
       const interests: RuleTarget[] = [];
@@ -115,24 +117,24 @@ export class PolicyEvaluator {
     }
   }
 
-  /** Whether a policy can matter at all. */
+  /** Reports whether a policy may grant access to a sensitive endpoint. */
   matters(key: NamespacedPolicyName): boolean {
     return this.#interests.has(key);
   }
 
-  /** A token with one policy, and nobody's. */
+  /** Returns a token with only this policy, and no entity. */
   readonly alone = memoise((key: NamespacedPolicyName): SimulatedVaultToken => ({
     namespace: getPolicyNamespace(key),
     token: [key],
     identity: [],
   }));
 
-  /** The same for each that it may belong to, where that makes a difference. */
+  /** Returns such a token for each entity if the policy is templated, and none otherwise. */
   readonly forEach = memoise((key: NamespacedPolicyName): readonly SimulatedVaultToken[] =>
     this.#templated.has(key) ? this.#world.entities().map((entity) => ({ ...this.alone(key), entity })) : [],
   );
 
-  /** Policies of a namespace that can matter. */
+  /** Returns the policies of a namespace that may grant access to a sensitive endpoint. */
   readonly mattering = memoise((namespace: string): readonly NamespacedPolicyName[] =>
     [...this.#interests.keys()].filter((key) => getPolicyNamespace(key) === namespace),
   );
@@ -147,7 +149,10 @@ export class PolicyEvaluator {
     return this.#templated.has(key);
   }
 
-  /** Whether the entity's values matter: a templated rule grants something, or may shadow another policy's grant. */
+  /**
+   * Reports whether the entity's values matter: a templated rule grants something, or may shadow another policy's
+   * grant.
+   */
   usesTemplates({ token, identity }: SimulatedVaultToken): boolean {
     const keys = [...token, ...identity];
     return keys.some((key) => {
@@ -158,7 +163,7 @@ export class PolicyEvaluator {
     });
   }
 
-  /** What names a credential: the same for those that allow the same. */
+  /** Returns a cache key. Credentials with the same key have the same permissions. */
   keyOf(credential: SimulatedVaultToken): string {
     const known = this.#keys.get(credential);
     if (known !== undefined) return known;
@@ -169,7 +174,7 @@ export class PolicyEvaluator {
     return key;
   }
 
-  /** As `getAlertKey`, but restricted credentials also differ by origin, which decides how a deny can be removed. */
+  /** Like `keyOf`, but also distinguishes restricted credentials by origin, which decides how a deny can be removed. */
   searchKey(credential: SimulatedVaultToken): string {
     const key = this.keyOf(credential);
     if (!this.isRestricted(credential)) return key;
@@ -198,29 +203,29 @@ export class PolicyEvaluator {
     return known;
   }
 
-  /** What logins by a role give that leads anywhere. */
+  /** Returns the tokens that a role issues, limited to those that may reach a sensitive endpoint. */
   readonly logins = memoise((role: NamespacedRole): TokensIssuedByRole => {
     const { own, known } = listTokensIssuedByRole(this.#world, this, role);
     return { own: own.filter((one) => this.leads(one)), known: known.filter((one) => this.leads(one)) };
   });
 
-  /** The same for whoever can be anybody that the role lets in. */
+  /** Returns all tokens from `logins`, for a client that can log in as any identity that the role admits. */
   login(role: NamespacedRole): readonly SimulatedVaultToken[] {
     const { own, known } = this.logins(role);
     return [...own, ...known];
   }
 
-  /** Those policies that have a word to say of what matters, be it a refusal. */
+  /** Filters the policies to those with any rule, including a deny, for a sensitive endpoint. */
   speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
     return keys.filter((key) => this.#speaking.has(key) || getPolicyName(key) === 'root');
   }
 
-  /** The names by which its rules treat paths of a kind in different ways. */
+  /** Lists the names for which the credential's rules treat a path pattern differently. */
   names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
     return listResourceNamesMatchedByRules(this.rulesOf(credential).map(pathOf), kind);
   }
 
-  /** The rule that lets a credential do one of `bits` at a path, where none refuses it. */
+  /** Returns the rule that grants a credential one of `bits` at a path, unless the path is denied. */
   allows(credential: SimulatedVaultToken, path: string, bits: number, sudo = false): NamespacedPolicyRule | undefined {
     const permissions = this.#aclOf(credential).at(path);
     if (permissions === undefined || (permissions.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
@@ -228,7 +233,9 @@ export class PolicyEvaluator {
     return permissions.rules.find((rule) => (rule.bits & bits) !== 0);
   }
 
-  /** As `allows`, for a request that needs one of `parameters`. The second engine checks the answers that allow it. */
+  /**
+   * Like `allows`, for a request that needs one of `parameters`. Granted paths are reported for the server cross-check.
+   */
   allowsRequest(
     credential: SimulatedVaultToken,
     path: string,
@@ -249,7 +256,7 @@ export class PolicyEvaluator {
     return acl;
   }
 
-  /** The rules of a credential, filled in for its holder. */
+  /** Returns a credential's rules, with the templates rendered for its holder. */
   rulesOf(credential: SimulatedVaultToken): readonly NamespacedPolicyRule[] {
     return renderTokenPolicyRules(this.#world, credential).flatMap(({ rules }) =>
       rules.filter((rule) => rule !== undefined),
@@ -264,7 +271,7 @@ export class PolicyEvaluator {
       const paths = rules.map((rule) => (rule === undefined ? undefined : pathOf(rule)));
       for (const { rule: index, target } of this.#interests.get(key) ?? []) {
         const [rule, path] = [rules[index], paths[index]];
-        // A template speaks of more before it is filled in.
+        // A rendered template may match fewer paths than it did before rendering.
         if (rule === undefined || path === undefined || findResourceNameMatchedByRule(path, target.path) === undefined)
           continue;
         const there = speaking.get(target);
@@ -282,7 +289,7 @@ export class PolicyEvaluator {
         if (finding !== undefined) findings.push(finding);
       }
     }
-    // What reaches a share at once comes first.
+    // Sort direct access to a share first.
     findings.sort((a, b) => Number(b.effect.kind === 'node') - Number(a.effect.kind === 'node'));
     return { findings, isRestricted };
   }
@@ -294,7 +301,7 @@ export class PolicyEvaluator {
     name: string,
   ): EffectivePermission | undefined {
     const effect = target.effect(name);
-    // A login that leads nowhere needs no look.
+    // Skip logins whose tokens reach no sensitive endpoint.
     if (effect === undefined || (effect.kind === 'login' && this.login(effect.role).length === 0)) return undefined;
     const path = fillApiPathPattern(target.path, name);
     const permissions = acl.at(path);
@@ -334,7 +341,10 @@ export function buildTemplateCacheKey({ entity, isFree }: SimulatedVaultToken): 
   return [id, ...[...groups, ...aliases].map((one) => one.id), ...(isFree === true ? ['free'] : [])].join(',');
 }
 
-/** The names by which rules treat a target in different ways, and each that is there and that one of `those` allows. */
+/**
+ * Lists the names for which the rules treat a target differently, and the existing names that a grant in `those`
+ * covers.
+ */
 function candidates(
   those: readonly Grant[],
   all: readonly PolicyRulePath[],
@@ -351,13 +361,13 @@ function pathOf({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
   return parsePolicyRulePath(namespace + path);
 }
 
-/** A rule of a policy, by its number there, and a target that it allows something of. */
+/** A policy rule, by its index, and a target on which it grants a capability. */
 interface RuleTarget {
   readonly rule: number;
   readonly target: SensitiveEndpoint;
 }
 
-/** The targets that a rule is for, whatever it says of them, and the name by which it is. */
+/** Returns the targets that a rule matches, whether it allows or denies them, each with the matching name. */
 function findRuleTargets(
   rule: NamespacedPolicyRule,
   all: readonly SensitiveEndpoint[],

@@ -8,7 +8,7 @@ import { isMpcNodeAuthRole } from './principals.ts';
 import { getPolicyName, type ClusterAccessModel } from './cluster-model.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
-/** Everything that the exports do not say and would have to. */
+/** Lists the information that the proof needs and the exports lack. */
 export function findPolicyExportGaps(
   topology: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
@@ -40,13 +40,12 @@ function findClusterMismatch(
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
 }
 
-/** Clocks may differ by so many seconds. */
 const MAX_CLOCK_SKEW_SECONDS = 300;
 const DAY_SECONDS = 86_400;
 
 /**
- * Exports that say how it was long ago, or that a wrong clock has dated: nobody may take an old file for today's.
- * @param oldest how old they may be, in seconds. Without it they are only mentioned, from a day on.
+ * Reports exports that are old or dated in the future, so that a stale file is not mistaken for the current state.
+ * @param oldest the maximum age in seconds. Without it, exports older than a day only produce a note.
  */
 export function checkPolicyExportAges(
   exports: readonly Pick<ClusterPolicyExport, 'cluster' | 'to'>[],
@@ -74,7 +73,9 @@ export function checkPolicyExportAges(
   return { doubts: [], notes: found.map(({ cluster, what }) => ({ code: 'export-old', cluster, what })) };
 }
 
-/** Who lets whom in, where that matters and is not in the export: the first version had no place for it. */
+/**
+ * Reports trusted CAs and JWT issuers that matter but are not in the export. Format version 1 had no fields for them.
+ */
 function findMissingTrustData(
   world: ClusterAccessModel,
   topology: WalletTopology,
@@ -167,7 +168,10 @@ function findMissingStores(
   ];
 }
 
-/** Certificates that one cluster issues and another trusts: who may issue them is not followed from there to here. */
+/**
+ * Reports CAs of one cluster that another cluster trusts: the search does not follow certificate issuance across
+ * clusters.
+ */
 export function findCrossClusterCaTrust(
   all: readonly PrincipalAccess[],
   worlds: ReadonlyMap<string, ClusterAccessModel>,

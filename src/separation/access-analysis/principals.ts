@@ -23,25 +23,25 @@ import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts'
 
 type PrincipalKind = 'root' | 'token' | 'role' | 'user' | 'entity' | 'group';
 
-/** Somebody, or something, that can act on one cluster. */
+/** A token, role, user, entity or group that can act on one cluster. */
 export interface Principal {
   readonly cluster: string;
   readonly kind: PrincipalKind;
-  /** `approle node-1`, `token 3v1oBVy4 (userpass-bob)`. */
+  /** For example `approle node-1` or `token 3v1oBVy4 (userpass-bob)`. */
   readonly name: string;
   readonly credentials: readonly SimulatedVaultToken[];
   readonly whom: IdentityProfile;
-  /** By which they log in, where that is one. */
+  /** The role through which it logs in, if there is exactly one. */
   readonly role?: NamespacedRole;
-  /** How to let in fewer, where it is not clear whom it lets in. */
+  /** Advice on restricting the principal, if it is unclear which identities it admits. */
   readonly narrow?: string;
-  /** Why anybody gets this far, where that is more than to be who it is for. */
+  /** An extra first step for reports, if clients other than the intended one can log in. */
   readonly entry?: string;
-  /** How to take away what it has, where no rule of a policy is to blame. */
+  /** Advice on revoking the principal's access, if no policy rule is at fault. */
   readonly fix?: string;
 }
 
-/** All that can act on a cluster and whose policies can matter, or that have sudo anywhere; root tokens first. */
+/** Lists a cluster's root tokens, and all principals whose policies are relevant or grant sudo. Tokens come first. */
 export function listPrincipals(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
@@ -78,7 +78,7 @@ function policiesOf({ credentials }: Principal): readonly NamespacedPolicyName[]
   return [...new Set(credentials.flatMap(({ token, identity }) => [...token, ...identity]))];
 }
 
-/** Where somebody may act as `sudo`: its policies' rules, by path. */
+/** Lists the paths on which a principal's policies grant `sudo`. */
 export function listSudoPaths(world: ClusterAccessModel, principal: Principal): readonly string[] {
   return policiesOf(principal).flatMap((key) =>
     (world.policies.get(key)?.rules ?? [])
@@ -88,8 +88,9 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
 }
 
 /**
- * Tokens that can do the same and come from the same place are one.
- * @param byNodes the logins of nodes: each is that node's own, whatever its entity is called elsewhere.
+ * Lists the tokens as principals, merging those with the same policies, origin and entity.
+ * @param byNodes the profiles of MPC node logins. Such a token belongs to its node, whatever other names its entity
+ * has.
  */
 function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
   const alike = new Map<
@@ -128,7 +129,10 @@ function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, Identity
   });
 }
 
-/** Undefined for a token of an entity that is disabled: the server refuses it. Exports leave out those of deleted ones. */
+/**
+ * Returns undefined for a disabled entity's token, which the server rejects. Exports omit the tokens of deleted
+ * entities.
+ */
 function tokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata): SimulatedVaultToken | undefined {
   const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
@@ -143,7 +147,7 @@ function tokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata
   return { namespace: token.namespace, token: own, identity, ...omitUndefined({ entity }) };
 }
 
-/** Whether it is the login of a node of this cluster. */
+/** Reports whether an MPC node on this cluster logs in with the role. */
 export function isMpcNodeAuthRole(
   world: ClusterAccessModel,
   { wallets }: WalletTopology,
@@ -174,19 +178,19 @@ function rolePrincipal(
     cluster: world.export.cluster,
     kind: kind === 'user' ? 'user' : 'role',
     name: `${namespace}${where} ${kind === 'role' || kind === 'user' || kind === 'cert' ? '' : `${kind} `}${name}`,
-    // Those whom the server knows by a login of a node are the node.
+    // Entities that log in with an MPC node's role are treated as that node.
     credentials: isNode ? evaluator.login(role) : evaluator.logins(role).own,
     whom,
     role,
     ...(isOpen ? { entry: 'logs in with only the role id, which is not secret' } : {}),
     ...(isOpen ? { narrow: `set bind_secret_id=true for ${where} ${name}` } : {}),
     ...(whom.names === undefined && !isOpen
-      ? { narrow: `bind ${where} ${name} to specific subjects, or grant its policies to named people instead` }
+      ? { narrow: `restrict who can log in through ${where} ${name}, or grant its policies to named people instead` }
       : {}),
   };
 }
 
-/** Those whom the server knows, with what their logins give them. */
+/** Lists the entities as principals, with the tokens that their logins issue. */
 function entities(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
@@ -201,7 +205,7 @@ function entities(
   }));
 }
 
-/** Groups whose members a directory or an issuer names. Those of other groups are known, and looked at one by one. */
+/** Lists the external groups as principals. The members of internal groups are known, and evaluated as entities. */
 function groups(world: ClusterAccessModel): readonly Principal[] {
   return world.groups.flatMap(({ group, namespace }): readonly Principal[] => {
     if (group.type !== 'external' || group.alias === undefined) return [];

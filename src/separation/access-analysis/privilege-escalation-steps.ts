@@ -3,7 +3,7 @@ import type { SimulatedVaultToken } from './cluster-model.ts';
 
 /** One step of the chain that leads to a share. */
 export interface PrivilegeEscalationStep {
-  /** `writes sys/policies/acl/node-1`. */
+  /** For example `writes sys/policies/acl/node-1`. */
   readonly text: string;
   /** The rule that allows the step; none for a root token. */
   readonly rule?: NamespacedPolicyRule;

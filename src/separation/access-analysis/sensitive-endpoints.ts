@@ -8,14 +8,14 @@ import { getPolicyName, getPolicyNamespace, type NamespacedRole, type ClusterAcc
 
 export type ShareOperation = 'read' | 'overwrite' | 'destroy';
 
-/** What a permission leads to. */
+/** The effect of a permission on a sensitive endpoint. */
 export type SensitiveEndpointEffect =
   | { readonly kind: 'node'; readonly node: WalletNodeRef; readonly power: ShareOperation }
-  /** Every node whose store is in this namespace or below. */
+  /** Reaches every node whose KV store is in this namespace or below it. */
   | { readonly kind: 'all'; readonly namespace: string; readonly powers: readonly ShareOperation[] }
-  /** Gives itself whatever it wants there. */
+  /** Gains full control of the namespace. */
   | { readonly kind: 'admin'; readonly namespace: string }
-  /** Gives itself any policy that is there. */
+  /** Can obtain any existing policy of the namespace. */
   | { readonly kind: 'policies'; readonly namespace: string }
   /** Writes the text of a policy. */
   | { readonly kind: 'writes'; readonly namespace: string; readonly name: string }
@@ -23,44 +23,44 @@ export type SensitiveEndpointEffect =
   | { readonly kind: 'edits' }
   | { readonly kind: 'login'; readonly role: NamespacedRole }
   | { readonly kind: 'mount'; readonly accessor: string }
-  /** Has certificates made by these authorities; by ones that are not known where there are none. */
+  /** Issues certificates from the CAs in `signs`, or from unknown CAs if that is undefined. */
   | { readonly kind: 'issues'; readonly mount: string; readonly signs: readonly string[] | undefined }
   | { readonly kind: 'entities'; readonly namespace: string }
   | { readonly kind: 'groups'; readonly namespace: string; readonly group?: string }
-  /** Calls itself what it likes, where templates of policies ask for that. */
+  /** Chooses its entity's name and metadata, which policy templates may read. */
   | { readonly kind: 'renames' }
-  /** Makes tokens with a part of its policies, or with others where it has sudo. */
+  /** Creates tokens with a subset of its policies, or with any policy if it has sudo. */
   | { readonly kind: 'children'; readonly namespace: string; readonly orphan: boolean }
   | { readonly kind: 'role-token'; readonly role: NamespacedRole }
-  /** Makes token roles; good for something where it can use one of them. */
+  /** Writes token roles. This escalates only together with permission to use one of them. */
   | { readonly kind: 'token-role'; readonly namespace: string }
-  /** Makes ways to log in; good for something where it can write below one. */
+  /** Enables auth methods. This escalates only together with write access under one of them. */
   | { readonly kind: 'new-login'; readonly namespace: string }
-  /** Moves mounts to where other rules of its own reach them. */
+  /** Moves mounts to paths that its other rules can reach. */
   | { readonly kind: 'remount'; readonly namespace: string };
 
-/** A kind of request that matters. */
+/** A type of request that reaches a share or escalates privileges. */
 export interface SensitiveEndpoint {
   readonly path: ApiPathPattern;
-  /** Any of these `CAN` bits, and sudo besides where the server wants that. */
+  /** The request needs any one of these `CAPABILITY_BITS`, and also sudo if `sudo` is set. */
   readonly bits: number;
   readonly sudo?: true;
-  /** One of them has to be let through. */
+  /** At least one of these parameters must be allowed. */
   readonly parameters?: readonly string[];
-  /** Names that are there: rules can treat them in other ways than any name. */
+  /** Existing resource names, which rules may treat differently from an arbitrary name. */
   readonly names?: readonly string[];
-  /** False for a name in a rule that makes the rule none of this target's. */
+  /** Returns false for a name in a rule that makes the rule irrelevant to this target. */
   readonly about?: (name: string) => boolean;
   readonly effect: (name: string) => SensitiveEndpointEffect | undefined;
 }
 
 const ALL_OPERATIONS: readonly ShareOperation[] = ['read', 'overwrite', 'destroy'];
-/** No login and no API changes these (OpenBao 2.7). */
+/** Policies that no token can change through any API (OpenBao 2.7). */
 const IMMUTABLE_POLICIES = new Set(['root', 'response-wrapping', 'control-group']);
 
 /**
- * Every request that reaches a share on this cluster, or brings somebody nearer to one. Facts: OpenBao 2.7, the path
- * tables of `internal/vault` and of the auth methods, and what was tried on 2.7.2.
+ * Lists every request that reaches a share on this cluster, or escalates towards one. Sources: the path tables of
+ * `internal/vault` and of the auth methods in OpenBao 2.7, and tests on 2.7.2.
  */
 export function listSensitiveEndpoints(
   world: ClusterAccessModel,
@@ -80,7 +80,10 @@ export function listSensitiveEndpoints(
   ];
 }
 
-/** The store of `createKvShareStore`: envelopes hold the shares; the statements beside them are public. */
+/**
+ * Lists the endpoints of a node's KV store (`createKvShareStore`). The envelopes hold the shares; the signed statements
+ * next to them are public.
+ */
 function shareTargets(node: NodeShareLocation & { readonly wallet: string }): readonly SensitiveEndpoint[] {
   const base = `${node.namespace}${node.mount}`;
   const entry = `${node.wallet}/envelopes`;
@@ -92,13 +95,13 @@ function shareTargets(node: NodeShareLocation & { readonly wallet: string }): re
   });
   return [
     on(`data/${entry}`, CAPABILITY_BITS.read, 'read'),
-    // To create is no more than to add what is not there.
+    // `create` is omitted: it cannot replace an existing entry.
     on(`data/${entry}`, CAPABILITY_BITS.update | CAPABILITY_BITS.patch | CAPABILITY_BITS.recover, 'overwrite'),
     on(`data/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
     on(`delete/${entry}`, WRITE_BITS, 'destroy'),
     on(`destroy/${entry}`, WRITE_BITS, 'destroy'),
     on(`metadata/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
-    // Its largest number of versions, and a time after which they go.
+    // The metadata sets the maximum number of versions, and the time after which they are deleted.
     on(`metadata/${entry}`, WRITE_OR_PATCH_BITS, 'destroy'),
   ];
 }
@@ -125,7 +128,7 @@ function rootTargets({ export: { server, namespaces } }: ClusterAccessModel): re
     ...(sudo ? { sudo: true as const } : {}),
     effect: () => ({ kind: 'all', namespace: '', powers }),
   });
-  // A setting that could not be read is taken for the dangerous one.
+  // A setting that could not be read is assumed to have its dangerous value.
   const raw =
     server?.rawStorage === false
       ? []
@@ -159,8 +162,8 @@ function rootTargets({ export: { server, namespaces } }: ClusterAccessModel): re
 }
 
 /**
- * Workflows (OpenBao 2.7) can carry a token of their own, which acts for whoever runs them, and which stands in their text
- * and in what a trace of them prints. Exports do not have them: who gets at them is taken for who has such a token.
+ * Lists the workflow endpoints. A workflow (OpenBao 2.7) can embed a token, which acts for any caller and is visible in
+ * the workflow's text and traces. Exports do not contain workflows, so access to them counts as holding such a token.
  */
 function workflowTargets(namespace: string): readonly SensitiveEndpoint[] {
   const on = (what: string, bits: number): SensitiveEndpoint => ({
@@ -176,11 +179,11 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
   if (own === undefined) return [];
   const at = (path: string): ApiPathPattern => parseApiPathPattern(namespace + path);
   const policyNames = own.policies.map(({ name }) => name);
-  // Somebody can hold one that is not there: whoever writes it gives it to them.
+  // A principal can hold a policy that does not exist yet, and creating that policy grants its rules.
   const heldNames = [...world.held].filter((key) => getPolicyNamespace(key) === namespace).map(getPolicyName);
   const writes = (name: string): SensitiveEndpointEffect | undefined =>
     IMMUTABLE_POLICIES.has(name.toLowerCase()) ? undefined : { kind: 'writes', namespace, name };
-  // Of the ways to write a policy, this one wants it to be there.
+  // Unlike the other ways to write a policy, a patch requires that it exists.
   const patches = (name: string): SensitiveEndpointEffect | undefined =>
     policyNames.includes(name) ? writes(name) : undefined;
   const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
@@ -205,7 +208,7 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
     ...listPolicyRemovalRequestPatterns(own.auth.filter(({ type }) => type !== 'token').map(({ path }) => path)).map(
       ({ path, bits }): SensitiveEndpoint => ({ path: at(path), bits, effect: () => ({ kind: 'edits' }) }),
     ),
-    // OpenBao from 2.6.1 on; the old path answers 405.
+    // OpenBao 2.6.1 and later. The legacy path responds with 405.
     {
       path: at('sys/policies/acl/{...}'),
       bits: CAPABILITY_BITS.patch,
@@ -247,7 +250,7 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
     })),
     ...(world.export.flavour === 'openbao' ? workflowTargets(namespace) : []),
     { path: at('sys/auth/{...}'), bits: WRITE_BITS, sudo: true, effect: () => ({ kind: 'new-login', namespace }) },
-    // Writing below a way to log in that is not there leads nowhere by itself: it takes somebody who makes it.
+    // Write access under a nonexistent auth method has no effect until another credential enables that method.
     {
       path: at('auth/{...}'),
       bits: WRITE_BITS,
@@ -263,7 +266,7 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
 const WRITE_OR_PATCH_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update | CAPABILITY_BITS.patch;
 const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
 
-/** The requests below a way to log in that bring somebody nearer to a share. */
+/** Lists the requests under an auth method that escalate towards a share. */
 function authMethodTargets(
   world: ClusterAccessModel,
   namespace: string,
@@ -274,7 +277,7 @@ function authMethodTargets(
   const names = roles.map(({ name }) => name);
   const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
   const config = (): SensitiveEndpointEffect => ({ kind: 'mount', accessor });
-  /** Writing what hands out policies, and what belongs to it. */
+  /** Lists the endpoints that set a role's policies: the role itself, and its subpaths in `also`. */
   const sets = (below: string, also: readonly string[] = []): readonly SensitiveEndpoint[] => [
     { path: at(below), bits: WRITE_OR_PATCH_BITS, parameters: ['token_policies', 'policies'], names, effect: policies },
     ...also.map((end): SensitiveEndpoint => ({
@@ -296,7 +299,7 @@ function authMethodTargets(
           bits: WRITE_BITS,
           effect: () => ({ kind: 'role-token', role }),
         })),
-        // By a role that is not there, nothing, until somebody makes it.
+        // A nonexistent token role has no effect until another credential creates it.
         { path: at('create/{}'), bits: WRITE_BITS, effect: () => undefined },
         { path: at('roles/{}'), bits: WRITE_OR_PATCH_BITS, names, effect: () => ({ kind: 'token-role', namespace }) },
       ];
@@ -340,7 +343,7 @@ function authMethodTargets(
     case 'cert':
       return [...sets('certs/{}'), ...enters('certs/{}')];
     default:
-      // What it does with what is written there is not known.
+      // Unknown auth method: assume that any write other than a login can grant policies.
       return [
         {
           path: at('{...}'),
@@ -351,20 +354,20 @@ function authMethodTargets(
   }
 }
 
-/** A program says what it hands out, by no parameter of that name. */
+/** Drops the parameter requirement: a CEL role's program determines its policies, without a policies parameter. */
 function withoutParameters({ parameters: _, ...target }: SensitiveEndpoint): SensitiveEndpoint {
   return target;
 }
 
-/** Every request by which a PKI mount signs a certificate. Facts: OpenBao 2.7, builtin/logical/pki. */
+/** Every path at which a PKI mount signs a certificate. Source: OpenBao 2.7, builtin/logical/pki. */
 const PKI_SIGNING_PATHS = [
   'issue/{}',
   'sign/{}',
   'cel/issue/{}',
   'cel/sign/{}',
-  // HashiCorp Vault Enterprise, by its documentation.
+  // HashiCorp Vault Enterprise, according to its documentation.
   'external-policy/{...}',
-  // An account for ACME; and its settings, which say what server tells it where a name is.
+  // ACME account binding, and the ACME configuration, which sets the DNS resolver.
   'acme/new-eab',
   'roles/{}/acme/new-eab',
   'config/acme',
@@ -373,17 +376,20 @@ const PKI_SIGNING_PATHS = [
   'root/sign-intermediate',
   'root/sign-self-issued',
 ];
-/** The same below `issuer/NAME/`. */
+/** The signing paths under `issuer/NAME/`. */
 const ISSUER_SIGNING_PATTERN =
   /^[^/]+\/(?:issue|sign|sign-verbatim|sign-intermediate|sign-self-issued|external-policy|(?:roles\/[^/]+\/)?acme\/new-eab)(?:\/|$)/;
 
-/** What a role of the mount refuses is left aside: whoever may issue there can be anybody whom such certificates let in. */
+/**
+ * Lists a PKI mount's signing endpoints. PKI role restrictions are ignored: a client that may issue certificates is
+ * assumed to be able to log in as any identity that such certificates admit.
+ */
 function pkiTargets(
   world: ClusterAccessModel,
   namespace: string,
   { path, signs }: ExportedMount,
 ): readonly SensitiveEndpoint[] {
-  // An old export does not say it, which is a doubt of its own.
+  // A legacy export does not list the CAs, which is reported as a separate gap.
   if (isLegacyPolicyExport(world.export)) return [];
   const mount = `${namespace}${path}`;
   const effect = (): ReturnType<SensitiveEndpoint['effect']> => ({ kind: 'issues', mount, signs });
@@ -402,7 +408,7 @@ function pkiTargets(
   ];
 }
 
-/** Whether certificates by these authorities let in. What is not known does. */
+/** Reports whether a cert role accepts certificates from these CAs. If either side is unknown, it is assumed to. */
 export function certRoleTrustsCa({ type, kind, bound }: NamespacedRole, signs: readonly string[] | undefined): boolean {
   if (type !== 'cert' || kind !== 'cert') return false;
   const trusted = bound['authority'];

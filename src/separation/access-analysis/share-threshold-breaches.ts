@@ -20,13 +20,13 @@ interface PrincipalPath {
 
 interface WalletEvaluation {
   readonly breaches: readonly { readonly breach: ShareSeparationBreach; readonly person: PrincipalOwner }[];
-  /** False where there were too many logins to look at all that can be one somebody's. */
+  /** False if there were too many principals to check every combination that may have one owner. */
   readonly isWhole: boolean;
 }
 
 /**
- * What somebody breaks of one wallet: reading as many shares as make the key, or being able to overwrite or destroy so
- * many that fewer remain. Power over one node alone is no lack of separation, though a wallet without a spare may stop.
+ * Finds the identities that can read a threshold of a wallet's shares, or overwrite or destroy so many that fewer
+ * remain. Control of a single node is not a breach, although it can stop a wallet that has no spare node.
  */
 export function findThresholdBreaches(wallet: WalletShareLayout, people: PrincipalOwnerIndex): WalletEvaluation {
   const { name, threshold, nodes } = wallet;
@@ -54,7 +54,10 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
 
 const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy'];
 
-/** Whether they have that power over so many nodes. That the root of one cluster has it over all there can be accepted. */
+/**
+ * Reports whether the principals have one of `powers` over `needed` nodes. `acceptSharedRoot` exempts one cluster's
+ * root.
+ */
 function reaches(
   { name, acceptSharedRoot }: WalletShareLayout,
   parts: readonly PrincipalAccess[],
@@ -77,8 +80,8 @@ function reaches(
 }
 
 /**
- * For each node of the wallet that is reached in one of these ways, the shortest one. What a login gives is said of the
- * login: to revoke one of its tokens changes nothing.
+ * Returns the shortest path to each node of the wallet that is reachable with one of `powers`. On a tie, a role is
+ * preferred to a token, because revoking one of the role's tokens fixes nothing.
  */
 function findShortestPaths(
   { parts }: PrincipalOwner,
@@ -108,7 +111,10 @@ function evidence(found: readonly PrincipalPath[]): Pick<ShareSeparationBreach, 
   };
 }
 
-/** What may end it. The longest way is the one that nobody meant; who is not meant at all is best kept out where they get in. */
+/**
+ * Suggests fixes for a breach. The longest path comes first, as the least likely to be intended. Changes to principals
+ * come before changes to rules, because an unintended identity is best blocked where it logs in.
+ */
 function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] {
   const byLength = [...found].sort((a, b) => b.way.steps.length - a.way.steps.length);
   const isJoined = new Set(found.map(({ from }) => from.principal.name)).size > 1;
@@ -117,7 +123,7 @@ function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] 
     if (fix !== undefined) return [{ cluster, principal: name, text: `on ${cluster}, ${fix}` }];
     return narrow === undefined || !isJoined ? [] : [{ cluster, principal: name, text: `on ${cluster}, ${narrow}` }];
   });
-  // Rules of later steps are of policies that others need.
+  // Suggest only the first rule of a path: later steps use policies that other principals need.
   const rules = byLength.flatMap(({ from: { principal }, way: { steps } }): readonly SuggestedFix[] => {
     const rule = steps.find((step) => step.rule !== undefined)?.rule;
     if (rule === undefined) return [];

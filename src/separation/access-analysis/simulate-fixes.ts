@@ -3,13 +3,13 @@ import type { WalletTopology } from '../key-share-locations.ts';
 import type { ShareSeparationBreach, SuggestedFix, ShareSeparationProof } from './findings.ts';
 import { proveShareSeparation, type ShareSeparationProofOptions } from './check-share-separation.ts';
 
-/** How many logins may be looked at once more, in all that is tried: with so many, some seconds. */
+/** Total number of principals that may be re-evaluated across all simulations. This many take a few seconds. */
 const MAX_REEVALUATED_PRINCIPALS = 20_000;
 
 /**
- * The proof with a change for each breach that ends it, as far as that was tried: everything is proved again as if it had
- * been made. Where no single one does, the first of those that are needed is named as such.
- * @param onProbe told what was asked of the policies that a change which is advised has changed.
+ * Returns the proof with a tested fix for each breach, found by rerunning the proof with each candidate applied. If no
+ * single change resolves a breach, the first candidate is labelled as only a start.
+ * @param onProbe called for the capability queries on policies that a recommended fix changes.
  */
 export function simulateBreachFixes(
   proof: ShareSeparationProof,
@@ -47,7 +47,9 @@ export function simulateBreachFixes(
       return { ...rest, mend: found.change.text };
     }
     const isKnown = results.length > 0 && results.every(({ then }) => then !== undefined);
-    const text = isKnown ? `no single change fixes it; start with this: ${breach.mend}` : `${breach.mend} (not tested)`;
+    const text = isKnown
+      ? `no single change fixes this breach; start with this: ${breach.mend}`
+      : `${breach.mend} (not tested)`;
     return { ...rest, mend: changes.length === 0 ? breach.mend : text };
   });
   if (onProbe !== undefined) {
@@ -65,7 +67,7 @@ export function simulateBreachFixes(
   return { ...proof, breaches };
 }
 
-/** Nobody who has a part in the breach has one in any other of its kind. */
+/** Reports whether none of the breach's principals remains in any breach with the same code and wallet. */
 function isBreachResolved({ code, wallet, ways }: ShareSeparationBreach, { breaches }: ShareSeparationProof): boolean {
   const names = new Set(ways.map(({ cluster, principal }) => `${cluster} ${principal}`));
   return !breaches.some(
@@ -76,7 +78,7 @@ function isBreachResolved({ code, wallet, ways }: ShareSeparationBreach, { breac
   );
 }
 
-/** Not all who have a part in the breach have one in another of its kind. */
+/** Reports whether no breach with the same code and wallet still involves all of this breach's principals. */
 function isBreachChanged({ code, wallet, ways }: ShareSeparationBreach, { breaches }: ShareSeparationProof): boolean {
   return !breaches.some((one) => {
     const names = new Set(one.ways.map(({ cluster, principal }) => `${cluster} ${principal}`));

@@ -13,7 +13,7 @@ import {
   type SimulatedVaultToken,
 } from './cluster-model.ts';
 
-/** What policies lead to: see `PolicyEvaluator`. */
+/** The part of `PolicyEvaluator` that reports which policies are relevant. */
 interface PolicyRelevance {
   matters(key: NamespacedPolicyName): boolean;
   dependsOnHolder(key: NamespacedPolicyName): boolean;
@@ -21,11 +21,11 @@ interface PolicyRelevance {
   searchKey(credential: SimulatedVaultToken): string;
 }
 
-/** What a login by a role gives, by who they are. */
+/** The tokens that a role can issue, by recipient. */
 export interface TokensIssuedByRole {
-  /** To whom the role belongs, or to somebody whom the server does not know yet. */
+  /** Tokens for the role's own identity, or for an identity that has no entity yet. */
   readonly own: readonly SimulatedVaultToken[];
-  /** To those whom it knows, and who may be the ones that the role lets in. */
+  /** Tokens for existing entities that the role may admit. */
   readonly known: readonly SimulatedVaultToken[];
 }
 
@@ -53,7 +53,7 @@ export function listTokensIssuedByRole(
   };
   const name = getRoleEntityAliasName(role);
   if (name !== undefined) {
-    // Whoever logs in is always this one, and keeps what their entity is denied.
+    // Every login maps to this one entity, so the entity's deny rules always apply.
     const [there] = world.entitiesNamed(accessor, name);
     if (there === undefined) return { own: [stranger], known: [] };
     return { own: there.entity.disabled ? [] : [as(there)], known: [] };
@@ -65,7 +65,9 @@ export function listTokensIssuedByRole(
   return { own: [stranger], known: known.map(as) };
 }
 
-/** The entity that the server makes at a first login, as far as it can be foretold. Facts: the login paths of OpenBao 2.7. */
+/**
+ * Predicts, as far as possible, the entity that the server creates at a first login. Source: OpenBao 2.7's login paths.
+ */
 export function predictEntityFromFirstLogin(role: NamespacedRole): ResolvedEntity {
   const id = `new-${createHash('sha256').update([role.namespace, role.mount, role.kind, role.name].join(' ')).digest('hex').slice(0, 16)}`;
   const name = getRoleEntityAliasName(role);
@@ -92,7 +94,7 @@ export function predictEntityFromFirstLogin(role: NamespacedRole): ResolvedEntit
   };
 }
 
-/** The auth method's own groups that a directory's user is assigned to on the server. */
+/** Lists the auth method's groups to which a directory user is assigned in Vault. */
 export function listDirectoryGroups(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedRole[] {
   if (role.groups.length === 0) return [];
   return world.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
@@ -108,8 +110,8 @@ function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly
 }
 
 /**
- * What an entity gets by each of its logins, but for those that only this one has: they are looked at by themselves.
- * @param but logins of which that is said elsewhere.
+ * Lists the tokens that an entity can get through its aliases. Single-identity roles are evaluated separately.
+ * @param but roles to skip, because they are evaluated elsewhere.
  */
 export function listEntityLoginTokens(
   world: ClusterAccessModel,
@@ -125,13 +127,13 @@ export function listEntityLoginTokens(
     for (const role of world.openRolesAt(accessor)) {
       if (but.has(role) || !canUseRole(entity, role)) continue;
       const token = judge.speaking(rolePolicies(world, role));
-      // What a role gives to everybody is said of the role, and of those who are known to have used it.
+      // A role's own grants are attributed to the role, and only to the entities that are known to have used it.
       const isUsed = metadata['role'] === role.name;
       if (!isUsed && !matters && !token.some((key) => judge.dependsOnHolder(key))) continue;
       const credential = { namespace: role.namespace, token, identity: policies, entity: known, role };
       found.set(judge.searchKey(credential), credential);
     }
-    // Who else gets in there is not known to be nobody.
+    // Without a matching role, the entity may still be able to log in through this auth method.
     if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
     const isListed = world.rolesAt(accessor).some((role) => same(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
@@ -141,17 +143,17 @@ export function listEntityLoginTokens(
   return [...found.values()];
 }
 
-/** Names there are never given twice: who is on no list does not come back. */
+/** Auth methods that never reuse an alias name, so an alias without a matching role cannot log in again. */
 const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
 
-/** Who an entity is without what its login adds. */
+/** Returns the entity's token with only its identity policies and `default`; none if the entity is disabled. */
 export function listEntityTokensWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
   if (entity.entity.disabled) return [];
   const { namespace, policies } = entity;
   return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];
 }
 
-/** Whether the entity can be the one that logs in by the role. So can one that cannot be distinguished. */
+/** Reports whether the entity may be able to log in with the role. Returns true unless that can be ruled out. */
 function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean {
   return aliases.some((alias) => {
     if (alias.mountAccessor !== role.accessor) return false;
@@ -189,8 +191,8 @@ function fits(allowed: readonly string[] | undefined, value: string | undefined)
 }
 
 /**
- * What tokens a token role gives to somebody. Facts: OpenBao 2.7, resolveTokenPolicies and resolveEntityAlias in
- * internal/vault/token_store.go.
+ * Lists the tokens that `maker` can create with a token role. Source: OpenBao 2.7, resolveTokenPolicies and
+ * resolveEntityAlias in internal/vault/token_store.go.
  */
 export function listTokensIssuedByTokenRole(
   world: ClusterAccessModel,
@@ -206,7 +208,7 @@ export function listTokensIssuedByTokenRole(
   const hasUnusedAlias = rules.aliases.some(
     (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
   );
-  // Each policy alone: what another one denies can be left out.
+  // One token per policy, which escapes the other policies' deny rules.
   return tokenRolePolicies(world, role, maker).flatMap((key): readonly SimulatedVaultToken[] => [
     { namespace, token: [key], identity, ...owner },
     ...(hasUnusedAlias ? [{ namespace, token: [key], identity: [] }] : []),
@@ -221,12 +223,12 @@ function tokenRolePolicies(
 ): readonly NamespacedPolicyName[] {
   const own = world.namespace(role.namespace);
   const there = buildNamespacedPolicyNames(role.namespace, own?.policies.map(({ name }) => name) ?? []);
-  // Without lists a part of what its maker has, as with auth/token/create.
+  // Without policy lists, the token gets a subset of its creator's policies, as with auth/token/create.
   if (!hasTokenRolePolicyLists(role)) return maker.namespace === role.namespace ? maker.token : [];
   return there.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));
 }
 
-/** Whether tokens by a token role can have a policy of that name, whatever its maker has. */
+/** Reports whether a token role can issue tokens with this policy, regardless of the creator's policies. */
 export function tokenRoleAllowsPolicy(role: NamespacedRole, name: string): boolean {
   const { token } = role;
   if (token === undefined || !hasTokenRolePolicyLists(role)) return false;
@@ -237,13 +239,13 @@ export function tokenRoleAllowsPolicy(role: NamespacedRole, name: string): boole
   );
 }
 
-/** Whether a token role says itself which policies its tokens can have. */
+/** Reports whether a token role has a list of allowed or disallowed policies. */
 export function hasTokenRolePolicyLists({ token }: NamespacedRole): boolean {
   if (token === undefined) return false;
   return [token.allowed, token.allowedGlobs, token.disallowed, token.disallowedGlobs].some((list) => list.length > 0);
 }
 
-/** Entities that a token by this role can belong to. */
+/** Lists the entities that a token from this role can belong to. */
 function impersonated(
   world: ClusterAccessModel,
   aliases: readonly string[],
@@ -259,6 +261,6 @@ function impersonated(
     );
 }
 
-/** As the server matches globs: `*` is any text. */
+/** Matches globs as the server does: `*` matches any text. */
 const matchesAny = (globs: readonly string[], text: string): boolean =>
   globs.some((glob) => globCovers(glob.toLowerCase(), text));

@@ -9,7 +9,7 @@ import {
   getStringListField,
 } from './vault-api-reader.ts';
 
-/** The lists that each kind of login keeps below its mount, and what is on them. */
+/** The list endpoints under each type of auth method, and the kind of role that each one lists. */
 const ROLE_LISTS_BY_AUTH_TYPE: Readonly<
   Record<string, readonly (readonly [list: string, kind: ExportedRole['kind']])[]>
 > = {
@@ -34,7 +34,7 @@ const ROLE_LISTS_BY_AUTH_TYPE: Readonly<
   kerberos: [['groups', 'group']],
 };
 
-/** What a login must be. Everything else of a role stays where it is. */
+/** The role fields that constrain who can log in. Other fields are not copied to `bound`. */
 const BOUND_FIELDS = [
   'bound_service_account_names',
   'bound_service_account_namespaces',
@@ -51,7 +51,7 @@ const BOUND_FIELDS = [
   'groups_claim',
 ];
 
-/** Everything below one mount that hands out policies. A kind of login that is not known is noted as unread. */
+/** Exports the roles, users and groups of one auth method. An unknown type of auth method is recorded as unread. */
 export async function exportAuthMethodRoles(
   reader: ClusterExportReader,
   namespace: string,
@@ -65,7 +65,7 @@ export async function exportAuthMethodRoles(
   }
   const roles = lists.map(([list, kind]) => {
     const from = `${below}/${list}`;
-    // What a program in CEL hands out is known when it runs.
+    // A CEL role's policies are only known when its program runs.
     if (kind === 'cel') return readCelRoles(reader, namespace, path, from);
     return reader.readAll(namespace, from, async (answer, name) => {
       const id = type === 'approle' ? await reader.read(namespace, `${from}/${name}/role-id`) : undefined;
@@ -134,7 +134,9 @@ function boundOf(answer: ResponseData): Record<string, string[]> {
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
-/** What certificates are known by: their keys (`key:`), and the names of those who signed them, or their own (`name:`). */
+/**
+ * Identifiers of a certificate and of its signers: hashes of its key (`key:`), and of its subject or issuer (`name:`).
+ */
 interface CertificateIdentifiers {
   readonly own: readonly string[];
   readonly signers: readonly string[];
@@ -144,7 +146,7 @@ function sha256(value: string | Uint8Array): string {
   return createHash('sha256').update(value).digest('hex');
 }
 
-/** Undefined for what is no certificate. */
+/** Returns a certificate's identifiers, or undefined if `pem` is not a certificate. */
 function identifyCertificate(pem: string): CertificateIdentifiers | undefined {
   try {
     const certificate = new X509Certificate(pem);
@@ -152,7 +154,7 @@ function identifyCertificate(pem: string): CertificateIdentifiers | undefined {
     const { subject, issuer } = certificate;
     return {
       own: [key, `name:${sha256(subject)}`],
-      // Who signed itself is known by its key, which no other has.
+      // A self-signed certificate is identified by its key alone, which is unique.
       signers: subject === issuer ? [key] : [key, `name:${sha256(issuer)}`],
     };
   } catch {
@@ -160,15 +162,15 @@ function identifyCertificate(pem: string): CertificateIdentifiers | undefined {
   }
 }
 
-/** By what the authorities that a login trusts are known. */
+/** Returns the identifiers of the CAs that a cert role trusts. */
 function listTrustedCas(pem: string): readonly string[] {
   const all = (pem.match(CERTIFICATE) ?? []).flatMap((one) => identifyCertificate(one)?.own ?? []);
   return [...new Set(all)].sort();
 }
 
 /**
- * By what the authorities are known that stand behind the certificates of a PKI mount. All that is asked for needs no
- * permission. Undefined where the server does not tell.
+ * Returns the identifiers of the CAs behind a PKI mount's certificates, or undefined if the server does not report
+ * them. None of the requests needs a permission.
  */
 export async function readPkiSigningCas(
   reader: ClusterExportReader,
@@ -190,10 +192,12 @@ export async function readPkiSigningCas(
   return [...new Set(certificates.flatMap((one) => identifyCertificate(one)?.signers ?? []))].sort();
 }
 
-/** Names that mean another machine in each place: every Kubernetes cluster calls itself so. */
+/** Host names that mean a different machine in each network. For example, all Kubernetes clusters use the same name. */
 const LOCAL_HOST_PATTERN = /^(?:[^.]*|.*\.(?:svc|local|internal|localhost)|[\d.]+|\[.*\])$/i;
 
-/** Whose tokens let in at a mount: none for a name that others have too, undefined where it is not told. */
+/**
+ * Returns the JWT issuers that an auth method trusts: empty if their name is not globally unique, undefined if unknown.
+ */
 export async function readTrustedJwtIssuers(
   reader: ClusterExportReader,
   namespace: string,

@@ -1,19 +1,19 @@
 import type { ExportedEntity, ExportedTokenMetadata } from '../cluster-policy-export-schema.ts';
 
 interface EntitySnapshot {
-  /** Accessors of the tokens that were there before any entity was read. */
+  /** Accessors of the tokens that existed before any entity was read. */
   readonly earlier: ReadonlySet<string>;
   readonly entities: readonly ExportedEntity[];
-  /** Whether these are all entities that the cluster had then. */
+  /** Whether `entities` contains all entities that the cluster had at that time. */
   readonly isWhole: boolean;
 }
 
 /**
- * Without the tokens of deleted entities: servers refuse them, of whatever type and with whatever policies (OpenBao 2.7.2,
- * Vault 1.14.0). Those of an entity that was merged into another one go on, under its old id.
+ * Removes the tokens of deleted entities, which servers reject regardless of type and policies (OpenBao 2.7.2, Vault
+ * 1.14.0). Tokens of a merged entity stay valid under its old id.
  *
- * An entity that was not read may also be newer, or out of sight. So a token is left out only where it is older than what was
- * read, and all entities were.
+ * A missing entity may also be newer than the listing, or unreadable. So a token is removed only if it predates the
+ * listing, and all entities were read.
  */
 export function omitTokensOfDeletedEntities(
   tokens: readonly ExportedTokenMetadata[],

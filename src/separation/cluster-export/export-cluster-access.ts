@@ -28,9 +28,9 @@ import { omitTokensOfDeletedEntities } from './deleted-entity-tokens.ts';
 import { exportAuthMethodRoles, readPkiSigningCas, readTrustedJwtIssuers } from './auth-method-roles.ts';
 
 interface ReadOptions {
-  /** As `quorate.yaml` calls it. */
+  /** The cluster's name in `quorate.yaml`. */
   readonly cluster: string;
-  /** A namespace to begin at, such as `team/a`; empty for the whole cluster. */
+  /** The namespace to start at, such as `team/a`; empty for the whole cluster. */
   readonly scope: string;
   readonly progress: (read: number) => void;
   readonly signal?: AbortSignal;
@@ -44,9 +44,10 @@ interface NamespaceInfo {
 }
 
 /**
- * Everything of a cluster that decides who reaches what, without a secret. What the login may not read is listed in
- * `unread`. Lists are read whole, then what is on them, several at a time: what changes meanwhile may be in or not.
- * @throws QuorateError `sealed`; `server-response` when the server does not tell its cluster's id; as sessions do.
+ * Exports all of a cluster's access configuration, without secrets. Paths that the token cannot read are listed in
+ * `unread`. Each list is read first and its items concurrently afterwards, so concurrent changes may or may not be
+ * included.
+ * @throws QuorateError `sealed`; `server-response` if the server does not report its cluster id; any session error.
  */
 export async function exportClusterAccess(session: PeerSession, options: ReadOptions): Promise<ClusterPolicyExport> {
   const { signal, now = () => new Date() } = options;
@@ -56,7 +57,7 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
   const reader = new ClusterExportReader(session, options.progress, signal);
   const scope = options.scope === '' ? '' : `${options.scope}/`;
   const places = await findNamespaces(reader, scope);
-  // Before any entity is read: see `omitTokensOfDeletedEntities`.
+  // List the tokens before any entity is read: see `omitTokensOfDeletedEntities`.
   const earlier = new Set<string>();
   for (const { path } of places) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
   const namespaces: ExportedNamespace[] = [];
@@ -95,11 +96,14 @@ function clusterId({ peer }: PeerSession, { clusterId: id }: SealStatus): string
   });
 }
 
-/** The namespace at `scope` and all below, parents first. The free edition of Vault has none, and says so by a 404. */
+/**
+ * Lists the namespace at `scope` and its descendants, parents first. Vault's free edition has none, and responds with
+ * 404.
+ */
 async function findNamespaces(reader: ClusterExportReader, scope: string): Promise<readonly NamespaceInfo[]> {
   const found: NamespaceInfo[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
   for (const parent of found) {
-    // What is in a sealed one is not told.
+    // A sealed namespace does not list its children.
     if (parent.seal !== null && reader.unread.some(({ namespace }) => namespace === parent.path)) continue;
     const listed = (await reader.listAll(parent.path, listPath('listNamespaces'))) ?? {};
     const info = isRecord(listed['key_info']) ? listed['key_info'] : {};
@@ -114,7 +118,7 @@ async function findNamespaces(reader: ClusterExportReader, scope: string): Promi
   return found;
 }
 
-/** A namespace's own seal; null where it opens with its parent (OpenBao 2.7 answers 400 `not sealable` then). */
+/** Returns a namespace's seal, or null if it unseals with its parent (OpenBao 2.7 responds with 400 `not sealable`). */
 async function readNamespaceSeal(
   reader: ClusterExportReader,
   parent: string,
@@ -142,7 +146,7 @@ async function readNamespace(
     return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
   });
   const policies = await reader.readAll(path, listPath('listAclPolicies'), (answer, name) =>
-    // Root has no text: it is known by its name.
+    // The root policy has no text, and is recognised by its name.
     name === 'root'
       ? undefined
       : {
@@ -173,7 +177,7 @@ function mountsOf(answer: ResponseData | undefined): ExportedMount[] {
     const options = Object.fromEntries(
       Object.entries(getStringMapField(mount, 'options')).filter(([key]) => key === 'version'),
     );
-    // In namespaces OpenBao calls its own `ns_token`.
+    // In namespaces, OpenBao prefixes its built-in types, as in `ns_token`.
     return [
       {
         path,
@@ -194,7 +198,7 @@ async function readServer(
   );
   const config = await reader.read('', readPath('readServerConfig'));
   if (config === undefined) return [audit, null];
-  // Vault takes audit devices by its API always; OpenBao where this is set.
+  // Vault always allows creating audit devices through the API; OpenBao only if this option is set.
   const auditByApi = config['unsafe_allow_api_audit_creation'] !== false;
   return [audit, { rawStorage: config['raw_storage_endpoint'] !== false, auditByApi }];
 }
@@ -239,18 +243,23 @@ function aliasOf(alias: unknown): Pick<ExportedGroup, 'alias'> {
   return { alias: { name: getStringField(alias, 'name'), mountAccessor: getStringField(alias, 'mount_accessor') } };
 }
 
-/** Whether none can be in a namespace out of sight, or went away between a list and the look at what is on it. */
+/**
+ * Reports whether all entities were read: no namespace was unreadable, and no entity vanished between listing and
+ * reading.
+ */
 function sawAllEntities({ unread, incomplete }: ClusterExportReader): boolean {
   const missed = [...incomplete, ...unread.map(({ path }) => path)];
   return !missed.some((path) => /^(identity\/entity|sys\/namespaces)/.test(path));
 }
 
-/** Accessors; what cannot be listed is noted when the tokens are read. */
+/** Lists the token accessors. A failure is not recorded here, but when the tokens are read. */
 async function listTokens(reader: ClusterExportReader, namespace: string): Promise<readonly string[]> {
   return getStringListField((await reader.peek(namespace, listPath('tokenAccessors'), { list: 'true' })) ?? {}, 'keys');
 }
 
-/** The tokens that live in a namespace, by accessor. Batch tokens have none: what hands them out is in the export. */
+/**
+ * Reads a namespace's tokens by accessor. Batch tokens have no accessor, but the roles that issue them are exported.
+ */
 async function readTokens(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedTokenMetadata[]> {
   const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
@@ -278,8 +287,8 @@ async function readTokens(reader: ClusterExportReader, namespace: string): Promi
 }
 
 /**
- * What an export asks for, below the path of a namespace. Servers list with a slash at the end, and `+` stands for an
- * empty name too: `auth/+/role/` beats `auth/+/role/+` then, `auth/+/role` would not be looked at.
+ * The paths that an export requests, relative to a namespace. Servers list with a trailing slash, and `+` also matches
+ * an empty name: `auth/+/role/` then takes precedence over `auth/+/role/+`, while `auth/+/role` would be ignored.
  */
 const EXPORT_POLICY_RULES: readonly (readonly [path: string, capabilities: readonly string[], why?: string])[] = [
   ['sys/policies/acl', ['list'], 'Policies.'],
@@ -322,9 +331,9 @@ const EXPORT_POLICY_ROOT_RULES: typeof EXPORT_POLICY_RULES = [
 ];
 
 /**
- * The policy for the login that exports. It reads, and changes nothing. A policy in the root names namespaces one by
- * one, because `+` before `sys/` would match mounts too.
- * @param namespaces from the root on, such as `team/a`.
+ * Renders the read-only policy for the token that runs the export. It lists each namespace explicitly, because a `+`
+ * before `sys/` would match mounts too.
+ * @param namespaces full paths, such as `team/a`.
  */
 export function renderAclPolicyForExportCommand(namespaces: readonly string[]): string {
   const block = (title: string, prefix: string, rules: typeof EXPORT_POLICY_RULES): string =>

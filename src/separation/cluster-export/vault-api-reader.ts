@@ -6,13 +6,13 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { unwrapResponseData } from '../../vault/responses/parse.ts';
 import type { UnreadablePath } from '../cluster-policy-export-schema.ts';
 
-/** Requests under way at once: enough to keep a server busy, few enough to leave it to others. */
+/** Enough to keep a server busy, while leaving capacity for other clients. */
 const MAX_CONCURRENT_REQUESTS = 16;
 
-/** Reads a cluster and keeps account of what it could not read. */
+/** Reads from a cluster, and tracks the paths that it could not read. */
 export class ClusterExportReader {
   readonly unread: UnreadablePath[] = [];
-  /** Paths below which `readAll` did not find all that was listed. */
+  /** Paths under which `readAll` could not read every listed item. */
   readonly incomplete = new Set<string>();
   readonly #session: PeerSession;
   readonly #sessions = new Map<string, PeerSession>();
@@ -20,19 +20,21 @@ export class ClusterExportReader {
   readonly #progress: (read: number) => void;
   #count = 0;
 
-  /** @param progress told how many answers there were so far. */
+  /** @param progress called with the number of responses so far. */
   constructor(session: PeerSession, progress: (read: number) => void, signal?: AbortSignal) {
     this.#session = session;
     this.#progress = progress;
     this.#signal = signal;
   }
 
-  /** What is there; undefined where nothing is, and where it could not be read, which is noted. */
+  /** Reads a path. Returns undefined if it does not exist or cannot be read; the latter is recorded in `unread`. */
   async read(namespace: string, path: string): Promise<ResponseData | undefined> {
     return this.#ask(namespace, path, {});
   }
 
-  /** The same where it is no fault of the export not to know: what is not told is taken for the worst. */
+  /**
+   * Like `read`, but does not record a failure. For optional data, where the analysis otherwise assumes the worst case.
+   */
   async peek(
     namespace: string,
     path: string,
@@ -46,12 +48,12 @@ export class ClusterExportReader {
     return answer === undefined ? [] : getStringListField(answer, 'keys');
   }
 
-  /** The same with what the server says of each name, under `key_info`. */
+  /** Like `list`, but returns the whole response, including `key_info`. */
   async listAll(namespace: string, path: string): Promise<ResponseData | undefined> {
     return this.#ask(namespace, path, { list: 'true' });
   }
 
-  /** `read` of everything below a path that `list` names, those left out that went away meanwhile. */
+  /** Lists a path and reads every item, skipping items that were deleted in the meantime. */
   async readAll<T>(
     namespace: string,
     path: string,
@@ -70,12 +72,12 @@ export class ClusterExportReader {
     return (await mapConcurrent(items, MAX_CONCURRENT_REQUESTS, work)).filter((one) => one !== undefined);
   }
 
-  /** A POST that changes nothing. `gone` are the server's words for what is not there any more. */
+  /** Sends a read-only POST. `gone` is the server's error text for an item that no longer exists. */
   async look(namespace: string, path: string, body: object, gone: string): Promise<ResponseData | undefined> {
     return this.#ask(namespace, path, {}, { body, gone });
   }
 
-  /** A namespace's seal; undefined where it has none of its own (OpenBao 2.7 answers 400 then). */
+  /** Reads a namespace's seal status. Returns undefined if it is not sealable (OpenBao 2.7 responds with 400). */
   async readSeal(namespace: string, path: string): Promise<ResponseData | undefined> {
     return this.#ask(namespace, path, {}, { gone: 'not sealable' });
   }
@@ -94,7 +96,8 @@ export class ClusterExportReader {
     const reply = await this.#in(namespace)
       .request(body === undefined ? 'GET' : 'POST', path, body, { ...options, repeatable: true })
       .catch((error: unknown) => {
-        // A sealed namespace keeps what is in it to itself; whoever unseals it opens it.
+        // A sealed namespace cannot be read, but its content is accessible again once it is unsealed: record it as
+        // unread.
         if (isQuorateError(error, 'sealed') || isQuorateError(error, 'usage')) return error;
         throw error;
       });
@@ -104,11 +107,11 @@ export class ClusterExportReader {
       this.miss(
         namespace,
         path,
-        reply.code === 'sealed' ? describeStatus(503) : 'its name cannot be used in a request',
+        reply.code === 'sealed' ? describeStatus(503) : 'the path is not valid in an API request',
       );
       return undefined;
     }
-    // What this version does not have is not there either.
+    // An endpoint that this version lacks counts as nonexistent.
     if (reply.status === 404 || reply.status === 405) return undefined;
     if (gone !== undefined && reply.errors.some((line) => line.includes(gone))) return undefined;
     const data = unwrapResponseData(reply.body);
@@ -130,7 +133,7 @@ function describeStatus(status: number): string {
   return status === 503 ? 'sealed' : `the server answered ${status}`;
 }
 
-/** Members of answers, taken for what they should be; what they are not is left out, and nothing else is taken along. */
+/** The data of a response. The getters below read only the named field, and ignore values of an unexpected type. */
 
 export type ResponseData = Readonly<Record<string, unknown>>;
 
@@ -139,7 +142,7 @@ export function getStringField(answer: ResponseData, key: string): string {
   return typeof value === 'string' ? value : '';
 }
 
-/** A list of texts; servers write an empty one as null too, and some lists as text with commas. */
+/** Returns a list of strings. Servers may send an empty list as null, and some lists as a comma-separated string. */
 export function getStringListField(answer: ResponseData, key: string): string[] {
   const value = answer[key];
   if (typeof value === 'string') return value === '' ? [] : value.split(',').map((one) => one.trim());
@@ -150,7 +153,10 @@ export function getBooleanField(answer: ResponseData, key: string): boolean {
   return answer[key] === true;
 }
 
-/** Of what a server allows unless it says that it refuses it: HashiCorp Vault, and OpenBao before 2.6, say nothing. */
+/**
+ * Returns true unless the field is false. HashiCorp Vault, and OpenBao before 2.6, omit these fields and allow the
+ * feature.
+ */
 export function getBooleanFieldDefaultTrue(answer: ResponseData, key: string): boolean {
   return answer[key] !== false;
 }

@@ -9,9 +9,8 @@ import type { Peer } from '../../vault/cluster/peer.ts';
 import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
 
 /**
- * Starts a temporary server on this machine for each kind of server that the exports are of, one after the other, puts
- * the questions to it, and ends it.
- * @throws QuorateError `server-unsupported` when it is not of the version of the exports; `program-missing`.
+ * Runs the capability queries on a temporary local server, one at a time for each product in the exports, and stops it.
+ * @throws QuorateError `server-unsupported` if its version differs from the exports'; `program-missing`.
  */
 export async function crossCheckWithTemporaryServer(
   context: CommandContext,

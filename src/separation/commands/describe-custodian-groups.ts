@@ -1,6 +1,6 @@
 import type { ShareAccessKind, ShareSeparationProof, SmallestColludingSet } from '../access-analysis/findings.ts';
 
-/** The wording about custodians that the table and the HTML page share. */
+/** Wording about custodians, shared by the text and HTML reports. */
 
 const ROLES: Readonly<Record<ShareAccessKind, string>> = {
   login: 'read access to',

@@ -8,7 +8,7 @@ import { clusterOptions } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 
-/** `quorate separation export`: everything of one cluster that decides who reaches what, signed, without a secret. */
+/** `quorate separation export`: writes a signed export of one cluster's access configuration, without secrets. */
 export const command = defineCommand({
   options: {
     'cluster': clusterOptions.cluster,
@@ -93,7 +93,7 @@ interface Files {
   readonly sha256: string;
 }
 
-/** The signature is made first, so that no export is left without. */
+/** Writes the export and its signature. It signs first, so that a signing failure leaves no unsigned export. */
 async function write(
   context: CommandContext,
   made: ClusterPolicyExport,

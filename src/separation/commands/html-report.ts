@@ -22,16 +22,16 @@ import {
   describeColludingSetSize,
 } from './describe-custodian-groups.ts';
 
-/** An export as it was found, and who signed it. */
+/** An export file as it was loaded, with its signer. */
 export interface LoadedClusterPolicyExport {
   readonly file: string;
   readonly sha256: string;
   readonly export: ClusterPolicyExport;
-  /** The principal of the checker's own file whose key signed it. */
+  /** The principal in the allowed signers file whose key signed the export. */
   readonly signedBy?: string;
 }
 
-/** Rows of people who break nothing, of each wallet. */
+/** Maximum number of rows without a breach, per wallet. */
 const MAX_ROWS_WITHOUT_BREACH = 200;
 
 const REPORT_STYLE = `
@@ -43,8 +43,8 @@ const REPORT_STYLE = `
 `;
 
 /**
- * The proof as one HTML page for people who do not run clusters: no script, nothing loaded from anywhere. All names are
- * shown as text.
+ * Renders the proof as a self-contained HTML page for non-operators, without scripts or external resources. All names
+ * are escaped.
  */
 export function renderSeparationHtml(
   proof: ShareSeparationProof,
@@ -161,7 +161,7 @@ const NOTES = {
   'custodian-has-login': 'custodian with access to a share',
   'export-old': 'old export',
   'shared-root-accepted': 'accepted',
-  'no-spare': 'no share can be lost',
+  'no-spare': 'losing one share can stop signing',
   'signature-unchecked': 'signatures',
   'server-not-asked': 'policies were evaluated only by quorate, and not cross-checked with a server',
 } as const;

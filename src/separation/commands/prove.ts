@@ -32,7 +32,9 @@ import type {
 } from '../key-share-locations.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
-/** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
+/**
+ * `quorate separation prove`: combines the clusters' exports offline, and finds identities that reach too many shares.
+ */
 export const command = defineCommand({
   arguments: [
     { name: 'EXPORT', variadic: true, description: "the clusters' policy exports, each with its .sig file next to it" },
@@ -51,7 +53,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate separation prove *.separation.json --allowed-signers ~/allowed_signers',
-      text: 'exit 5 unless the policy exports are complete and no identity can access too many shares',
+      text: 'exit 5 if an export has gaps, or one identity can reconstruct or destroy a wallet key',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --check-with-server --format json',
@@ -154,7 +156,7 @@ async function runProof(
   return { proof: { ...proof, doubts: [...proof.doubts, ...disagreements] }, comparison };
 }
 
-/** Sets of policies about which a server is asked unless somebody wants all: that takes seconds. */
+/** Limit for the cross-check without `--check-with-server`. This many policy sets take a few seconds. */
 const MAX_CROSS_CHECKED_POLICY_SETS = 500;
 
 async function tryCrossCheck(
@@ -167,7 +169,7 @@ async function tryCrossCheck(
   if (must) return crossCheckWithTemporaryServer(context, exports, questions);
   if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
     return {
-      why: `there are too many policy sets to cross-check (${questions.length}); use --check-with-server to check them all`,
+      why: `there are too many distinct sets of policies (${questions.length}) to check by default; use --check-with-server to check them all`,
     };
   }
   try {
@@ -191,7 +193,7 @@ function withFindings(
   return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
 }
 
-/** The result, and the error that ends with it: beside it for people, in it for programs. */
+/** Prints the result. A failure is thrown after the table output, and embedded in machine-readable output. */
 async function report(
   { output }: CommandContext,
   topology: WalletTopology,
@@ -215,7 +217,9 @@ async function report(
   };
   output.result(value, () => [
     ...formatSeparationProof(proof, topology, output.paint),
-    ...(comparison === undefined ? [] : [`${comparison.asked} permissions were checked with a server`]),
+    ...(comparison === undefined
+      ? []
+      : [`${comparison.asked} permissions were cross-checked with a temporary local server`]),
     ...exports.map(({ export: { cluster, to } }) => `${cluster} as of ${formatUtcMinute(to)} UTC`),
   ]);
   if (error === undefined || output.format !== 'table') return error?.exit;
@@ -237,9 +241,9 @@ function toProofError({ breaches, doubts }: ShareSeparationProof): QuorateError 
 }
 
 /**
- * Reads exports, and checks the signature beside each against the checker's own keys.
- * @returns them, and a doubt for each that nobody known has signed; none where signatures are not asked for.
- * @throws QuorateError as files and `parseClusterPolicyExport` do.
+ * Reads the exports, and verifies the signature next to each against the allowed signers file, if one is given.
+ * @returns the exports, and a gap for each export that no allowed signer has signed.
+ * @throws QuorateError for file errors, and as `parseClusterPolicyExport`.
  */
 async function readExports(
   context: CommandContext,
@@ -300,8 +304,8 @@ async function findExportSigner(
 }
 
 /**
- * Where shares are and who opens the seals before them, as `quorate.yaml` and the rosters that it names say.
- * @param wallet only this one.
+ * Loads the shares' locations and the custodians of their seals from `quorate.yaml` and its rosters.
+ * @param wallet restricts the result to this wallet.
  * @throws as `loadRoster`.
  */
 async function loadTopology({ wallets, clusters, people }: Config, wallet?: string): Promise<WalletTopology> {

@@ -15,11 +15,11 @@ import {
 } from './describe-custodian-groups.ts';
 
 const LINE_WIDTH_COLUMNS = 80;
-/** Rows that are shown of those that break nothing, and findings of one kind. */
+/** Maximum number of rows without a breach, and of findings of one kind. */
 const MAX_LISTED_ITEMS = 40;
 const MAX_NAME_CHARACTERS = 34;
 
-/** The proof for people, in lines of at most 80 characters where names are not longer. */
+/** Formats the proof as text, in lines of at most 80 characters unless a name is longer. */
 export function formatSeparationProof(
   proof: ShareSeparationProof,
   { wallets }: WalletTopology,
@@ -66,7 +66,7 @@ function walletLines(
     lines.push(...formatTable(table, head), '');
   }
   const more = reaching.length - shown.length;
-  return more > 0 ? [...lines, `and ${more} more identities without a breach`, ''] : lines;
+  return more > 0 ? [...lines, `and ${more} more identities that do not breach the separation`, ''] : lines;
 }
 
 function custodyLines(name: string, { custodians, smallestSets }: ShareSeparationProof): string[] {
@@ -91,7 +91,7 @@ function custodyLines(name: string, { custodians, smallestSets }: ShareSeparatio
   return [quorums, smallest].flatMap((lines) => (lines.length === 0 ? [] : [...lines, '']));
 }
 
-/** Nodes in groups whose columns fit beside the names. */
+/** Splits the nodes into groups whose columns fit next to the names. */
 function columns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wallet: string): string[][] {
   const first = Math.max(...rows.map(({ who }) => truncateName(who).length));
   const groups: string[][] = [];
@@ -108,7 +108,7 @@ function columns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wal
   return groups;
 }
 
-/** `read`, `via read write`: by one request, or by a chain of steps. */
+/** Formats a table cell: `read` for direct access, `via read write` for access in several steps. */
 function cell({ reach }: AccessMatrixRow, wallet: string, node: string): string {
   const found = reach.find((one) => one.wallet === wallet && one.node === node);
   if (found === undefined) return '-';

@@ -14,8 +14,9 @@ import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
 import { type ShareAccessQuorum, findSmallestColludingSet } from './smallest-colluding-set.ts';
 
 /**
- * Checks the seal and backup custodians of all wallets, against each other and against the logins that read shares.
- * @param known the names of all entities, also of those that reach no share.
+ * Checks the seal and backup custodians of all wallets against each other, and against the principals that can read
+ * shares.
+ * @param known the names of all entities, including those that reach no share.
  */
 export function checkCustodianSeparation(
   topology: WalletTopology,
@@ -57,7 +58,9 @@ function toAccess(
   return { node, kind, threshold, members };
 }
 
-/** Lists, for each node, the people who read its share by a login. Machines, jobs and bare tokens are not people. */
+/**
+ * Lists, for each node, the people who can log in and read its share. Machines, jobs and bare tokens are not people.
+ */
 function listReaders(
   wallet: WalletShareLayout,
   persons: readonly PrincipalOwner[],
@@ -79,7 +82,9 @@ function listReaders(
   }));
 }
 
-/** A custodian with a login to another node's share still needs other people, so this is a note and not a breach. */
+/**
+ * Notes custodians who can log in and read another node's share. They still need other people, so this is not a breach.
+ */
 function noteCustodianLogins(
   wallet: string,
   custody: readonly ShareAccessQuorum[],
@@ -92,14 +97,17 @@ function noteCustodianLogins(
         members.flatMap(({ id, name }): readonly ShareSeparationReportNote[] => {
           const login = access.members.find((one) => one.id === id);
           if (login === undefined) return [];
-          const what = `${name} is a ${kind} custodian of ${node}, and can read the share of ${access.node} of ${wallet} as ${login.name}`;
+          const what = `${name} is a ${kind} custodian of ${node}, and can also log in as ${login.name} to read ${access.node}'s share of ${wallet}`;
           return [{ code: 'custodian-has-login', what }];
         }),
       ),
   );
 }
 
-/** One person who fills a quorum alone and reads the other shares by logins. Other checks report the unmixed cases. */
+/**
+ * Reports a person who meets a quorum alone and can log in to read the other shares. Other checks report the unmixed
+ * cases.
+ */
 function findLoneCustodian(
   { name: wallet, threshold }: WalletShareLayout,
   smallest: SmallestColludingSet | undefined,
@@ -114,10 +122,10 @@ function findLoneCustodian(
       code: 'read-threshold',
       wallet,
       who,
-      what: `${who} can read ${ways.length} shares of ${wallet}, by logging in and as a custodian; ${threshold} reconstruct the key`,
+      what: `${who} can read ${ways.length} shares of ${wallet}, some by logging in and some as a custodian; ${threshold} shares reconstruct the key`,
       nodes: ways.map(({ node }) => ({ wallet, node })),
       ways: [],
-      mend: `Change the ${custody.kind} custodians of ${custody.node}, so that ${who} alone does not reach their threshold.`,
+      mend: `Change the ${custody.kind} custodians of ${custody.node}, so that ${who} cannot meet the ${custody.kind} threshold alone.`,
     },
   ];
 }

@@ -7,11 +7,13 @@ import {
 } from '../access-analysis/identity-matching.ts';
 import type { ConfiguredCustodianIdentity, WalletTopology } from '../key-share-locations.ts';
 
-/** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
+/**
+ * Decides which custodians and principals are one person: by name, by `people` in quorate.yaml, by entity, or by key.
+ */
 export class CustodianIdentityResolver {
   readonly #names: NamesGroupedByPerson;
 
-  /** @param logins the names of all logins and entities in the exports. */
+  /** @param logins the names of all principals and entities in the exports. */
   constructor({ wallets, custodians, people = [] }: WalletTopology, logins: readonly IdentityProfile[]) {
     const backups = wallets.flatMap(({ nodes }) => nodes.flatMap(({ backup }) => backup ?? []));
     const holders = [...custodians, ...backups].flatMap((one) => one.holders);
@@ -27,7 +29,7 @@ export class CustodianIdentityResolver {
     return this.identifyLogin(describeCustodian(holder)) ?? holder.name;
   }
 
-  /** Undefined for a role that admits more than one identity. */
+  /** Like `identifyHolder`, for a principal. Returns undefined for a role that admits more than one identity. */
   identifyLogin({ names }: IdentityProfile): string | undefined {
     const [first] = names ?? [];
     return first === undefined ? undefined : this.#names.of(first);

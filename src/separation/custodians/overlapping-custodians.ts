@@ -16,7 +16,7 @@ export function findCustodianOverlaps(
     quorums.some((one) => one.kind === 'seal' && one.source === seal.source && one.node === node);
   return quorums.flatMap((one, index) =>
     quorums.slice(index + 1).flatMap((other) => {
-      // A seal that guards both nodes opens both shares already; `shared-cluster` reports that.
+      // A seal that protects both nodes already gives access to both shares; `shared-cluster` reports that.
       if (one.node === other.node || guards(one, other.node) || guards(other, one.node)) return [];
       return describeOverlap(wallet, one, other, identities) ?? [];
     }),
@@ -34,7 +34,7 @@ function describeOverlap(
   if (both.length === 0) return undefined;
   const who = both.map(({ name }) => name).join(', ');
   const needed = one.threshold + other.threshold;
-  // A custodian of both counts twice, as far as both thresholds need them.
+  // A custodian of both counts towards both thresholds, up to the smaller one.
   const enough = needed - Math.min(both.length, one.threshold, other.threshold);
   const common = { code: 'custodians-overlap', who, ways: [] } as const;
   const backup = [other, one].find(({ kind }) => kind === 'backup');
@@ -43,7 +43,7 @@ function describeOverlap(
       ...common,
       what: `${enough} custodians are enough to unseal both ${one.source} and ${other.source}, instead of ${needed}: ${who} hold${both.length === 1 ? 's' : ''} shares of both`,
       nodes: [],
-      mend: `Give the key shares of one seal to different custodians: run quorate rotate-root-key on ${other.source}.`,
+      mend: `Make sure that no custodian holds key shares of both seals: run quorate rotate-root-key on ${other.source} with different custodians.`,
     };
   }
   const duties = [one, other].map(({ kind, source }) => `the ${kind} of ${source}`).join(' and ');

@@ -7,7 +7,7 @@ import type {
   WalletShareLayout,
 } from '../key-share-locations.ts';
 
-/** Custodians of whom `threshold` together can read one node's share. */
+/** A group of custodians, any `threshold` of whom can together read one node's share. */
 export interface CustodianQuorum {
   readonly node: string;
   /** Seal custodians can generate a root token; backup custodians can decrypt a copy of the backup. */
@@ -22,7 +22,7 @@ export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'clu
   return namespace === '' ? cluster : `${cluster}/${namespace.replace(/\/$/, '')}`;
 }
 
-/** Names the innermost seal in front of a node's store. */
+/** Returns the name of the innermost seal that protects a node's KV store. */
 export function findSealProtectingNodeShare(
   { cluster, namespace }: NodeShareLocation,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
@@ -33,7 +33,7 @@ export function findSealProtectingNodeShare(
   return formatSealName({ cluster, namespace: inside?.path ?? '' });
 }
 
-/** Lists each node's seal quorum, where its roster is known, and its backup quorum, where it has one. */
+/** Lists each node's seal quorum, if its roster is known, and its backup quorum, if it has one. */
 export function listCustodianQuorums(
   { nodes }: WalletShareLayout,
   { custodians }: WalletTopology,

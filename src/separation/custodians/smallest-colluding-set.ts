@@ -1,6 +1,6 @@
 import type { ShareAccessKind, SmallestColludingSet } from '../access-analysis/findings.ts';
 
-/** One way to a node's share: `threshold` of the members together. A login has the threshold 1. */
+/** One way to read a node's share: `threshold` of the members acting together. Access by login has a threshold of 1. */
 export interface ShareAccessQuorum {
   readonly node: string;
   readonly kind: ShareAccessKind;
@@ -9,7 +9,7 @@ export interface ShareAccessQuorum {
   readonly members: readonly { readonly id: string; readonly name: string }[];
 }
 
-/** Each costs one pass over the nodes. Only people who serve several nodes add combinations. */
+/** Each combination costs one pass over the nodes. Only people who serve several nodes add combinations. */
 const MAX_COMBINATIONS = 20_000;
 
 interface Choice {
@@ -67,7 +67,10 @@ function* combine([first, ...rest]: readonly (readonly string[])[]): Generator<r
   }
 }
 
-/** Returns a function that fills the threshold with the shared people who are present, and then with as few others as possible. */
+/**
+ * Returns a function that meets the threshold with the shared people who are present, and then as few others as
+ * possible.
+ */
 function createChooser(
   access: ShareAccessQuorum,
   sharedIds: ReadonlySet<string>,

@@ -1,16 +1,16 @@
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import { CAPABILITY_BITS, type ParameterConstraints, type ParsedPolicyRule } from './parse.ts';
 
-/** A rule in the place where it holds: its path starts with its namespace's. */
+/** A rule with its policy and namespace. Its effective path is the namespace's path followed by its own. */
 export interface NamespacedPolicyRule extends ParsedPolicyRule {
-  /** The policy that it is from, and that policy's namespace (`team/a/`, empty for the root). */
+  /** The rule's policy, and that policy's namespace (`team/a/`, empty for the root). */
   readonly policy: string;
   readonly namespace: string;
-  /** Its path in the text of the policy, where templates are not filled in. */
+  /** The path as written in the policy, with templates not rendered. */
   readonly written?: string;
 }
 
-/** What holds at a path: the rules that are merged for it. */
+/** The permissions at a path, merged from its rules. */
 interface Permissions {
   readonly bits: number;
   readonly rules: readonly NamespacedPolicyRule[];
@@ -19,10 +19,10 @@ interface Permissions {
   readonly required: readonly string[];
 }
 
-/** A rule that matches, as it is compared with others. */
+/** A matching rule, with the fields that decide its precedence. */
 interface Candidate {
   readonly isPrefix: boolean;
-  /** Where its first wildcard is, in bytes as the server counts. */
+  /** Offset of the first wildcard, in bytes, as the server counts it. */
   readonly first: number;
   readonly wildcards: number;
   readonly text: string;
@@ -35,20 +35,18 @@ interface SegmentRule extends Candidate {
 }
 
 /**
- * What a set of policies allows, by the precedence of OpenBao 2.7 (internal/vault/policy/acl.go): rules of one path are
- * merged, `deny` among them wins; an exact path beats all others, whatever these say; then the longest prefix (`*`) and
- * the paths with `+` are compared by where their first wildcard is, `*` at the end, the number of `+`, length and text.
+ * Evaluates a set of policies with the precedence of OpenBao 2.7 (internal/vault/policy/acl.go). Rules for the same
+ * path are merged, and `deny` wins among them. An exact path beats all other rules. Otherwise the longest prefix (`*`)
+ * and the paths with `+` are compared by first wildcard position, trailing `*`, number of `+`, length and text.
  */
 export class Acl {
   readonly #exact = new Map<string, Permissions>();
   readonly #prefixes = new Map<string, Permissions>();
-  /** The lengths of prefixes, the longest first. */
+  /** The prefix lengths, longest first. */
   readonly #lengths: readonly number[];
   readonly #segments: readonly SegmentRule[];
 
-  /**
-   * @param rules in the order of their policies, without those that have expired.
-   */
+  /** @param rules the unexpired rules, in the order of their policies. */
   constructor(rules: readonly NamespacedPolicyRule[]) {
     const segments = new Map<string, SegmentRule>();
     for (const rule of rules) {
@@ -69,14 +67,14 @@ export class Acl {
     this.#segments = [...segments.values()];
   }
 
-  /** The permissions at `path` (from the root, without `/v1/`); undefined where no rule matches. */
+  /** Returns the permissions at `path` (from the root, without `/v1/`), or undefined if no rule matches. */
   at(path: string): Permissions | undefined {
     return this.#exact.get(path) ?? this.#inexact(path);
   }
 
   /**
-   * The same for a list or a scan, as `sys/capabilities` reports them: the path without its last slash counts too. Among
-   * the rules with wildcards, Vault tries that path first and OpenBao last.
+   * Returns the permissions for a list or scan, as `sys/capabilities` reports them: the path without its trailing slash
+   * counts too. Among wildcard rules, Vault tries that path first and OpenBao last.
    */
   forListing(path: string, flavour: ServerProduct): Permissions | undefined {
     if (!path.endsWith('/')) return this.at(path);
@@ -109,7 +107,7 @@ export class Acl {
   }
 }
 
-/** What stands for `path` in the words of `sys/capabilities`: sorted; `deny` where nothing is allowed. */
+/** Returns the sorted capability names as `sys/capabilities` reports them, or `deny` if nothing is allowed. */
 export function listCapabilityNames(permissions: Permissions | undefined): readonly string[] {
   const bits = permissions?.bits ?? 0;
   const words = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & bit) !== 0);
@@ -118,8 +116,8 @@ export function listCapabilityNames(permissions: Permissions | undefined): reado
 }
 
 /**
- * Whether a request with one of `parameters` can pass what the rules say of parameters; one that they require is sent
- * along. Where a rule pins values, somebody may hold one of them: that passes.
+ * Reports whether a request with one of `parameters`, plus all required ones, can pass the parameter constraints. A
+ * rule that restricts a parameter to certain values passes, because one of those values may be enough.
  */
 export function allowsParameters({ allowed, denied, required }: Permissions, parameters: readonly string[]): boolean {
   const fits = (name: string): boolean => {
@@ -131,7 +129,7 @@ export function allowsParameters({ allowed, denied, required }: Permissions, par
   return required.every(fits) && parameters.some(fits);
 }
 
-/** Whether a path with such a text is matched segment by segment. */
+/** Reports whether a rule's path contains `+`, and so is matched segment by segment. */
 export function hasSegmentWildcard(path: string): boolean {
   return path === '+' || path.startsWith('+/') || path.includes('/+');
 }
@@ -151,7 +149,7 @@ function segmentRule(path: string, permissions: Permissions): SegmentRule {
   };
 }
 
-/** Whether a path, cut up as the rule's, is one of those that the rule is for. */
+/** Reports whether a path, split into segments, matches the rule. */
 export function matchesSegmentRule(
   { parts, isPrefix }: Pick<SegmentRule, 'parts' | 'isPrefix'>,
   path: readonly string[],
@@ -164,7 +162,7 @@ export function matchesSegmentRule(
   });
 }
 
-/** Positive where `a` wins. */
+/** Compares the precedence of two rules. The result is positive if `a` wins. */
 function compare(a: Candidate, b: Candidate): number {
   if (a.first !== b.first) return a.first - b.first;
   if (a.isPrefix !== b.isPrefix) return a.isPrefix ? -1 : 1;
@@ -195,7 +193,7 @@ function mergePermissions(known: Permissions, rule: NamespacedPolicyRule): Permi
   };
 }
 
-/** Any value, where one of both says so. */
+/** Merges two sets of parameter constraints. A parameter matches any value if it does in either set. */
 function mergedParameters(
   known: ParameterConstraints | undefined,
   more: ParameterConstraints | undefined,

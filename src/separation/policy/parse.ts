@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { type HclEntry, type HclObject, type HclValue, isHclObject, parseHcl } from '../../core/documents/hcl.ts';
 import { QuorateError } from '../../core/errors.ts';
 
-/** What a rule allows, as bits: a rule of several policies for one path is the union of theirs. */
+/** Capabilities as bit flags. Rules of several policies for the same path combine as the union of their bits. */
 export const CAPABILITY_BITS = {
   deny: 1,
   create: 2,
@@ -13,23 +13,23 @@ export const CAPABILITY_BITS = {
   sudo: 64,
   patch: 128,
   scan: 256,
-  // HashiCorp Vault Enterprise: reading from a snapshot, and hearing of events.
+  // HashiCorp Vault Enterprise: reading from a snapshot, and subscribing to events.
   recover: 512,
   subscribe: 1024,
 } as const;
 
 type Capability = keyof typeof CAPABILITY_BITS;
 
-/** Values by parameter's name in lower case; an empty list means any value. */
+/** Values by lower-case parameter name. An empty list means any value. */
 export type ParameterConstraints = ReadonlyMap<string, readonly unknown[]>;
 
 export interface ParsedPolicyRule {
-  /** As it is written, without a slash at its start; templates are not filled in. */
+  /** The path as written, without a leading slash. Templates are not rendered. */
   readonly path: string;
-  /** `CAN` bits; `deny` stands alone. */
+  /** A union of `CAPABILITY_BITS`. `deny` is never combined with other bits. */
   readonly bits: number;
   readonly line: number | undefined;
-  /** After this time (milliseconds) the rule is not there. */
+  /** The time after which the rule no longer applies, in Unix milliseconds. */
   readonly expires?: number;
   readonly allowed?: ParameterConstraints;
   readonly denied?: ParameterConstraints;
@@ -61,10 +61,10 @@ const RULE_KEYS = new Set([
 ]);
 
 /**
- * Reads the text of an ACL policy, HCL or JSON, by the rules of OpenBao 2.7 (internal/vault/policy/policy.go). What
- * makes access harder without refusing it (wrapping times, second factors, approvals, page sizes) is left aside.
- * @param name for messages.
- * @throws QuorateError `document-invalid` for what the server would not have taken, and for what this does not know.
+ * Parses an ACL policy in HCL or JSON, following OpenBao 2.7 (internal/vault/policy/policy.go). Settings that hinder
+ * access without denying it (wrapping TTLs, MFA, control groups, pagination limits) are ignored.
+ * @param name the policy's name, for messages.
+ * @throws QuorateError `document-invalid` for text that the server would reject, and for unknown syntax.
  */
 export function parseAclPolicy(text: string, name: string): readonly ParsedPolicyRule[] {
   const rules: ParsedPolicyRule[] = [];
@@ -77,7 +77,7 @@ export function parseAclPolicy(text: string, name: string): readonly ParsedPolic
   return rules;
 }
 
-/** `path "x" { ... }`, and in JSON also maps and lists of them. */
+/** Parses `path "x" { ... }`, and the equivalent JSON maps and lists. */
 function rulesBelow(
   name: string,
   labels: readonly string[],
@@ -146,7 +146,7 @@ function texts(name: string, { value, line }: HclEntry): readonly string[] {
   });
 }
 
-/** `allowed_parameters = { "name" = ["a", "b"], "*" = [] }`, also as a block. */
+/** Parses `allowed_parameters = { "name" = ["a", "b"], "*" = [] }`, or the same as a block. */
 function maps(name: string, body: HclObject, key: string): ParameterConstraints | undefined {
   const found = new Map<string, readonly unknown[]>();
   let given = false;

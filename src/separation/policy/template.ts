@@ -1,7 +1,7 @@
 import type { NamespacedPolicyRule } from './acl.ts';
 import { CAPABILITY_BITS } from './parse.ts';
 
-/** Who a policy's templates are filled in for. */
+/** The entity for which a policy's templates are rendered. */
 export interface PolicyTemplateEntity {
   readonly id: string;
   readonly name: string;
@@ -12,20 +12,20 @@ export interface PolicyTemplateEntity {
     readonly mountAccessor: string;
     readonly metadata: Readonly<Record<string, string>>;
     readonly customMetadata: Readonly<Record<string, string>>;
-    /** The name is not known, and can be any text; so can metadata that are not here. */
+    /** Set if the name is unknown and can be any text. `anyMetadata` means the same for unlisted metadata keys. */
     readonly anyName?: true;
     readonly anyMetadata?: true;
   }[];
   readonly groups: readonly {
     readonly id: string;
     readonly name: string;
-    /** `team/a/`, empty for the root. */
+    /** The namespace path, such as `team/a/`; empty for the root. */
     readonly namespace: string;
     readonly metadata: Readonly<Record<string, string>>;
   }[];
 }
 
-/** What the server lets values of an entity bring into a path. */
+/** The characters that the server allows an entity's values to insert into a path. */
 export interface PolicyTemplateOptions {
   readonly slashes: boolean;
   readonly wildcards: boolean;
@@ -35,12 +35,12 @@ export function isTemplatedPath(path: string): boolean {
   return path.includes('{{');
 }
 
-/** A value that can be any text; no path has this character. */
+/** Stands for a value that can be any text. No real path contains this character. */
 const ANY_VALUE_MARKER = '\u{10fffc}';
 
 /**
- * The rule for one entity, as OpenBao 2.7 fills it in (sdk/helper/identitytpl, mode ACL): undefined where a value is
- * missing or not let in, for then the rule is not there.
+ * Renders a rule for one entity, as OpenBao 2.7 does (sdk/helper/identitytpl, mode ACL). Returns undefined if a value
+ * is missing or not allowed, because the server then drops the rule.
  */
 export function renderRuleTemplate(
   rule: NamespacedPolicyRule,
@@ -48,7 +48,7 @@ export function renderRuleTemplate(
   allow: PolicyTemplateOptions,
 ): NamespacedPolicyRule | undefined {
   if (!isTemplatedPath(rule.path)) return rule;
-  // What the clock brings in cannot be known beforehand.
+  // Time-based values cannot be known in advance.
   if (/\{\{\s*time\./.test(rule.path)) return renderTemplatedRuleWithWildcards(rule);
   const [start = '', ...pieces] = rule.path.split('{{');
   let path = start;
@@ -63,7 +63,10 @@ export function renderRuleTemplate(
   return withAnything({ ...rule, path: path.startsWith('/') ? path.slice(1) : path }, allow);
 }
 
-/** Any text for what can be any: a segment, or more where slashes are let in. Who can be called anything gets around a `deny`. */
+/**
+ * Replaces unknown values with wildcards: one segment, or a prefix match if slashes are allowed or the value is part of
+ * a segment. A `deny` rule is dropped, because a holder who can have any value can evade it.
+ */
 function withAnything(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions): NamespacedPolicyRule | undefined {
   const at = rule.path.indexOf(ANY_VALUE_MARKER);
   if (at < 0) return rule;
@@ -74,19 +77,19 @@ function withAnything(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions):
   return { ...rule, path: segments.map((segment) => (segment === ANY_VALUE_MARKER ? '+' : segment)).join('/') };
 }
 
-/** The rule for somebody who is not known: what is filled in can be any text. */
+/** Renders a rule for an unknown holder: everything from the first template on becomes a wildcard. */
 export function renderTemplatedRuleWithWildcards(rule: NamespacedPolicyRule): NamespacedPolicyRule {
   if (!isTemplatedPath(rule.path)) return rule;
   return { ...rule, path: rule.path.slice(0, rule.path.indexOf('{{')) + '*' };
 }
 
-/** A whole segment of a path, or a part of one, that an entity's name or metadata fills. */
+/** Matches a template for an entity's name or metadata, which may be a whole path segment or part of one. */
 const ENTITY_VALUE_PATTERN = /\{\{\s*identity\.entity\.(?:name|metadata\.[^}]*)\s*\}\}/;
 const ENTITY_SEGMENT_PATTERN = new RegExp(`(?<=^|/)${ENTITY_VALUE_PATTERN.source}(?=/|$)`, 'g');
 
 /**
- * The rule for somebody who gives their entity whatever name and metadata they like: `+` in place of these, or any text
- * where they are a part of a segment. They get around such a rule that denies: undefined.
+ * Renders a rule for a holder who can choose their entity's name and metadata: these become `+`, or a prefix match if
+ * they are part of a segment. Returns undefined for such a `deny` rule, which the holder can evade.
  */
 export function renderTemplatedRuleForSelfEditingEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
   if (!ENTITY_VALUE_PATTERN.test(rule.path)) return rule;
@@ -145,7 +148,7 @@ function after(text: string, start: string): string | undefined {
   return text.startsWith(start) ? text.slice(start.length) : undefined;
 }
 
-/** At the first dot. */
+/** Splits `text` at the first dot. */
 function cut(text: string): readonly [string, string] | readonly [] {
   const at = text.indexOf('.');
   return at < 0 ? [] : [text.slice(0, at), text.slice(at + 1)];

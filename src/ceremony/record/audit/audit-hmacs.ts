@@ -6,12 +6,12 @@ import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated
 import { isLegacyKeyShareEndpoint, type ProductSpecificEndpointName } from '../../../vault/cluster/server-product.ts';
 import { fetchAuditHashes, type AuditHashes, AUDIT_HASH_TIMEOUT_MS } from '../../../vault/audit/hmacs.ts';
 
-/** What the log of an audit device has an HMAC of, where the record has the text itself. */
+/** A value that the record stores in plaintext and an audit device logs as an HMAC. */
 type AuditHashInput = { readonly nonce: string } | { readonly accessor: string };
 
 /**
- * The operation, or the root token, that an event shows to be this ceremony's own: it stands in audit logs as an HMAC.
- * Whoever unseals a server leaves nothing in its log.
+ * Returns the nonce or root token accessor that an event attributes to this ceremony. Audit logs contain it as an HMAC.
+ * Unseal requests are not logged, so their nonces are ignored.
  */
 export function extractAuditHmacInput(event: RecordEvent): AuditHashInput | undefined {
   switch (event.event) {
@@ -37,10 +37,9 @@ interface Recording {
 }
 
 /**
- * Keeps in the record what audit devices write in place of a nonce or an accessor, once for each: with it `grep` finds the
- * calls in their logs years later, when a device that was enabled again has another salt. That it cannot be had is said in
- * the record, and stops nothing.
- * @param open a login on a server that is open; what it opens is closed.
+ * Records the audit devices' HMACs of a nonce or accessor, once per value, so that `grep` can find the requests years
+ * later, even if a re-enabled device has a new salt. A failure is noted in the record and does not stop the ceremony.
+ * @param open returns a session on an unsealed server; this function closes it.
  */
 export async function recordAuditHmacs(
   run: Recording,
@@ -61,8 +60,8 @@ export async function recordAuditHmacs(
 }
 
 /**
- * Records the HMACs of the reply that started an operation, where the server logs them in place of the nonce. Vault does
- * so for the operations that need a token, from 2.0 on. Like `recordAuditHmacs`, it never stops a ceremony.
+ * Records the HMACs of the response that started an operation, if the server logs them in place of the nonce. Vault 2.0
+ * and later does so for operations that need a token. Like `recordAuditHmacs`, it never stops a ceremony.
  */
 export async function recordResponseAuditHmacs(
   run: Recording,

@@ -7,7 +7,7 @@ const ANY_LOG = '';
 
 const savedStarts = v.array(v.tuple([v.string(), v.array(v.string())]));
 
-/** The fields of a `AuditedRequest` that tell its operation. */
+/** The fields of an `AuditedRequest` that identify its operation. */
 interface TrackedCall {
   readonly path: string;
   readonly namespace: string;
@@ -27,13 +27,14 @@ export class AuditedKeyOperationTracker {
   readonly #starts = new Map<string, readonly string[]>();
 
   /**
-   * Takes the calls in the order of their times.
-   * @returns the HMACs of the start of the operation that `call` submits a share to, where the log hides its nonce.
+   * Processes one request. Requests must be passed in chronological order.
+   * @returns the HMACs of the start of the operation that `call` submits a share to, if the log hides its nonce.
    */
   track(call: TrackedCall, log: string): readonly string[] | undefined {
     const { operation, call: name } = OPERATION_CALL.exec(call.path)?.groups ?? {};
     if (operation === undefined || !call.answered) return undefined;
-    // The clocks of peers differ, so the same log decides. After a log rotation the start is in another file.
+    // Prefer a start in the same log, because the peers' clocks differ. After a log rotation, the start is in another
+    // file.
     const keys = [log, ANY_LOG].map((one) => `${call.namespace} ${operation} ${one}`);
     if (name === 'update' || name === 'verify') {
       return call.opaque ? keys.map((key) => this.#starts.get(key)).find((start) => start !== undefined) : undefined;

@@ -15,29 +15,29 @@ import {
   summariseRecordForAudit,
 } from './requests-in-ceremony-record.ts';
 
-/** A peer makes this request itself, without a token, so no record has it. */
+/** A peer makes this request itself, without a token, so it appears in no record. */
 const PEER_JOIN = 'sys/storage/raft/bootstrap/answer';
 const SHARE_BACKUP = /^sys\/(?:rotate\/(?:root|recovery)\/backup|rekey\/(?:recovery-key-)?backup)$/;
 const JOINING_KINDS = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
 /**
- * The ceremonies whose records are in a folder, also those that are under way. Records are read, and not verified: who
- * wants proof that people stand behind one verifies its signatures.
+ * Index of the ceremonies recorded in a folder, including those in progress. Records are read but not verified: proof
+ * that the participants approved one requires verifying its signatures.
  */
 export class RecordedCeremonies {
   readonly #folder: string;
-  /** By the name of their folder, with what the file was like when it was read. */
+  /** Parsed records by folder name, with the file's inode, size and modification time when it was read. */
   readonly #read = new Map<string, { readonly state: string; readonly ceremony: RecordedCeremony | undefined }>();
   readonly #owners = new Map<string, RecordedCeremony>();
-  /** The first that this user may not read. */
+  /** The first record file that this user is not permitted to read. */
   denied: string | undefined;
 
-  /** @param folder of records, as `quorate ceremony records` lists them. It need not be there yet. */
+  /** @param folder the records folder, as listed by `quorate ceremony records`. It need not exist yet. */
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Reads what was added since the last time, and nothing else. */
+  /** Reads only the records that are new or have changed since the last call. */
   async refresh(): Promise<void> {
     const entries = await readdir(this.#folder, { withFileTypes: true }).catch((error: unknown): Dirent[] => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
@@ -64,21 +64,21 @@ export class RecordedCeremonies {
     return [...this.#read.values()].flatMap(({ ceremony }) => (ceremony === undefined ? [] : [ceremony]));
   }
 
-  /** Whether an operation is of one of them, such as an unseal. */
+  /** Reports whether a nonce, such as an unseal's, belongs to a recorded ceremony. */
   hasNonce(nonce: string): boolean {
     return this.all().some(({ nonces }) => nonces.has(nonce));
   }
 
-  /** When one of them last gave a share to this sealed peer, in milliseconds since 1970; 0 for never. */
+  /** Returns when a ceremony last submitted an unseal share to this peer, in Unix milliseconds; 0 if never. */
   lastUnseal(peer: string): number {
     const times = this.all().flatMap(({ unseals }) => unseals.flatMap((one) => (one.peer === peer ? [one.at] : [])));
     return times.reduce((last, at) => Math.max(last, at), 0);
   }
 
   /**
-   * The id of the ceremony that a call in an audit log belongs to: by its nonce or its root token, or for calls that have
-   * neither (a seal, the end of an operation) by path and time. A call is in the log before it is in the record: ask
-   * again, after `refresh`, some seconds later before you conclude that it is nobody's.
+   * Returns the id of the ceremony that an audit log entry belongs to. Matches by nonce or root token, or by path and
+   * time for requests with neither (a seal, a cancellation). A request is logged before it is recorded, so call
+   * `refresh` and retry some seconds later before concluding that it belongs to no ceremony.
    */
   ceremonyOf(entry: AuditEntry): string | undefined {
     const deleter = this.#backupDeleterOf(entry);
@@ -96,7 +96,10 @@ export class RecordedCeremonies {
     return this.all().find((one) => one.calls.some((recorded) => matchesRecordedCall(recorded, call, one.to)))?.id;
   }
 
-  /** A rotation deletes the server's copy of the new shares, and reads it back. A read that succeeds is not explained. */
+  /**
+   * Returns the rotation that deleted the server's backup of the new shares and read it back. A successful read is
+   * never attributed to a ceremony.
+   */
   #backupDeleterOf(entry: AuditEntry): string | undefined {
     const { request, time } = entry;
     if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && !isRefusedRequest(entry)))
@@ -106,7 +109,7 @@ export class RecordedCeremonies {
       ?.id;
   }
 
-  /** Whose root token reads, or who takes a snapshot before a rotation. */
+  /** Returns the ceremony whose root token made this read, or that took this snapshot before a rotation. */
   #readerOf({ auth, request, time }: AuditEntry): string | undefined {
     const owner = this.#owners.get(auth?.accessor ?? '');
     if (owner !== undefined || request.path !== 'sys/storage/raft/snapshot') return owner?.id;
@@ -119,7 +122,7 @@ export class RecordedCeremonies {
 function matchesRecordedCall(recorded: RecordedRequest, call: AuditedRequest, to: number): boolean {
   const { nonce, accessor, ...rest } = recorded;
   if (nonce === undefined) return accessor === undefined && matchesAuditedRequest(recorded, call);
-  // What was started is cancelled by a call that does not name it (OpenBao 2.7).
+  // The request that cancels an operation does not include its nonce (OpenBao 2.7).
   const request = recorded.request.replace('PUT ', 'DELETE ');
   return call.operation === 'delete' && matchesAuditedRequest({ ...rest, request, at: to }, call);
 }

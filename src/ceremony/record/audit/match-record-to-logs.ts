@@ -10,18 +10,18 @@ import {
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
 
 /**
- * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
- * the log has in place of its nonce. `not logged`: the server writes no entry for such calls.
+ * `found`: matched by nonce, or by path and time if the request has none. `unsure`: matched by time at best, because
+ * the nonce's HMAC is unknown. `not logged`: the server does not log such requests.
  */
 type MatchState = 'found' | 'unsure' | 'missing' | 'not logged';
 
 interface MatchedRequest {
-  /** The line of the record. */
+  /** The line's sequence number in the record. */
   readonly seq: number;
   readonly peer: string;
   readonly request: string;
   readonly state: MatchState;
-  /** When the server took it, by its own clock. */
+  /** The time of the request, by the server's clock. */
   readonly time?: string;
 }
 
@@ -29,28 +29,28 @@ interface MatchedRequest {
 export interface AuditLogCoverage {
   readonly file: string;
   readonly lines: number;
-  /** The times of its first and its last entry, as the server wrote them; absent where it has none. */
+  /** The times of the first and last entry, as the server wrote them; absent if the log has no entries. */
   readonly from?: string;
   readonly to?: string;
-  /** Lines that were not understood. */
+  /** The number of lines that could not be parsed. */
   readonly unread: number;
-  /** Whether it is compressed, and corrupt or truncated. */
+  /** Whether the log is a compressed file that is corrupt or truncated. */
   readonly cut: boolean;
 }
 
-/** A quorum operation in the logs that is not of the ceremony. */
+/** A key operation in the logs that does not belong to the ceremony. */
 export interface KeyOperationOutsideCeremony {
   readonly kind: string;
   readonly from: string;
   readonly to: string;
   readonly calls: number;
-  /** Absent where shares were submitted and the log does not show the result (Vault 2). */
+  /** Absent if shares were submitted and the log does not show the result (Vault 2). */
   readonly completed?: boolean;
   readonly who?: string;
   readonly address?: string;
-  /** Whether it was while the ceremony was under way. */
+  /** Whether the operation happened while the ceremony was in progress. */
   readonly meanwhile: boolean;
-  /** The ceremony that its record shows it to be of. */
+  /** The other ceremony that the operation belongs to, according to that ceremony's record. */
   readonly ceremony?: string;
 }
 
@@ -67,7 +67,7 @@ interface Match {
   readonly call?: AuditedRequest;
 }
 
-/** Finds each call of a ceremony in the logs; no entry stands for two. */
+/** Finds each of a ceremony's requests in the logs. Each log entry matches at most one request. */
 function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
   const used = new Set<AuditedRequest>();
   const found = new Map<RecordedRequest, Match>();
@@ -81,7 +81,7 @@ function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): R
       texts === undefined ||
       (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
     const certain = likely.find(isOwn);
-    // Also where a server has told one: its device may be another than that of then.
+    // Applies even if the record has an HMAC: the log may come from a different audit device.
     const unknown = (call: AuditedRequest): boolean =>
       call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
     const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
@@ -97,8 +97,8 @@ function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): R
 }
 
 /**
- * Whether the logs have the write of the ceremony's nonce to the lock, and no start in the form of Vault 2 before it. The
- * ceremony ran before an upgrade then, and entries in that form are of later operations.
+ * Reports whether the logs contain the write of the ceremony's nonce to the lock, with no start in Vault 2 format
+ * before it. If so, the ceremony ran before an upgrade, and entries in that format belong to later operations.
  */
 function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
   const own = new Set([...texts.values()].flat());
@@ -111,8 +111,9 @@ function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly Aud
 const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
 
 /**
- * Classifies a call that no log has. Vault logs no call of a rotation that needs no token, as all do before 2.0. The write
- * of its nonce to the ceremony lock is logged; the trial rotation of an init has no lock.
+ * Classifies a request that is in no log. Vault does not log the requests of an unauthenticated rotation, and all
+ * rotations are unauthenticated before 2.0. The write of the nonce to the ceremony lock is logged, but the trial
+ * rotation of an init has no lock.
  */
 function unlogged(
   ceremony: RecordedCeremony,
@@ -130,7 +131,7 @@ function unlogged(
   return { state: ceremony.unhashed.has(nonce) ? 'unsure' : 'missing' };
 }
 
-/** Compares a ceremony with the calls in the logs, and names the quorum operations that are not of it. */
+/** Matches a ceremony against the logged requests, and lists the key operations that do not belong to it. */
 export function correlateWithAuditLogs(
   ceremony: RecordedCeremony,
   logged: readonly AuditedRequest[],
@@ -143,7 +144,7 @@ export function correlateWithAuditLogs(
     calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
       seq,
       peer,
-      // Which of the two ways a token was revoked by, the log alone says.
+      // Only the log shows which of the two endpoints revoked the token.
       request: accessor === undefined || call === undefined ? request : `POST ${call.path}`,
       state,
       ...(call === undefined ? {} : { time: time(call.at) }),
@@ -169,7 +170,7 @@ function explains(
   const own = new Set([...texts.values()].flat());
   const taken = new Set([...found.values()].map(({ call }) => call));
   if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
-  // Nobody gave a share to it.
+  // Match an operation that was started but received no share.
   const [only, ...more] = calls;
   const started = only !== undefined && more.length === 0 && /\/(?:init|attempt)$/.test(only.path);
   return started && unanswered.some(({ after, at }) => isWithinTimeWindow(only, after, at));

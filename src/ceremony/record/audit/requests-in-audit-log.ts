@@ -3,37 +3,43 @@ import { type AuditEntry, isRefusedRequest, formatClientName } from '../../../va
 import { isRecord } from '../../../vault/responses/field-reader.ts';
 import { AuditedKeyOperationTracker } from './key-operation-tracker.ts';
 
-/** Ceremonies tell their nonce there: Vault 1 logs no call of a rotation itself. */
+/** Ceremonies write their nonce to this entry. Vault 1 does not log the rotation's own requests. */
 const LOCK = 'ceremony-lock';
 
-/** A call to a server, as its audit log has it. */
+/** A request as it appears in a server's audit log. */
 export interface AuditedRequest {
   readonly id: string;
-  /** Milliseconds since 1970, by the server's clock. */
+  /** Unix time in milliseconds, by the server's clock. */
   readonly at: number;
   readonly path: string;
   readonly operation: string;
-  /** The namespace that it was made in; empty for the root. */
+  /** The request's namespace; empty for the root. */
   readonly namespace: string;
-  /** Nonces of the quorum operation that it is part of, or that the ceremony lock is told of: HMACs, or in clear where the device writes raw entries. */
+  /**
+   * Nonces of the request's key operation, or the nonce that it writes to the ceremony lock. They are HMACs, or
+   * plaintext if the device writes raw entries.
+   */
   readonly nonces: readonly string[];
   /**
-   * Vault 2 logged the reply as one HMAC, and no field of the request. The HMAC of the reply to a start stands in `nonces`,
-   * for the start and for the shares that `AuditedKeyOperationTracker` assigns to it.
+   * Whether Vault 2 logged the response as one HMAC, without any request field. `nonces` then holds the HMAC of the
+   * start's response, both for the start and for the shares that `AuditedKeyOperationTracker` assigns to it.
    */
   readonly opaque: boolean;
-  /** The accessor of the token that it was made with, or that it revokes, in the same way. */
+  /** Accessors of the token that made the request and of the token that it revokes, in the same form as `nonces`. */
   readonly accessors: readonly string[];
-  /** The server has answered that it did it. Calls that end its work, such as a seal, have no answer. */
+  /** Whether the log has a response. Requests that stop the server's work, such as a seal, have none. */
   readonly answered: boolean;
   readonly refused: boolean;
-  /** It gave the last share that was needed. */
+  /** Whether the request submitted the last required share. */
   readonly completed: boolean;
   readonly who?: string;
   readonly from?: string;
 }
 
-/** Undefined for what only reads. What a standby hands on counts as refused: the log of the leader has it too. */
+/**
+ * Parses an audit entry; returns undefined for read-only requests. A request that a standby forwards counts as refused,
+ * because the active node logs it too.
+ */
 export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefined {
   const { request, response, type } = entry;
   const { id } = request;
@@ -55,7 +61,7 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
       request.path.endsWith(`/${LOCK}`)
         ? (given['data'] as Readonly<Record<string, unknown>> | undefined)?.['nonce']
         : undefined,
-      // Of an operation that is over they are empty, and the HMAC of nothing would tie all of them together.
+      // A finished operation has empty nonces, and the HMAC of an empty string would link all such operations.
       said['sealed'] === false ? undefined : said['nonce'],
       said['complete'] === true && said['verification_required'] === true ? said['verification_nonce'] : undefined,
     ),
@@ -73,8 +79,9 @@ const START = /\/(?:init|attempt)$/;
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * The fields of a logged reply. Vault logs the replies to rekeys and root token generations as one text: an HMAC, or JSON
- * on a device with `log_raw`. Vault 1 has the errors of such calls in the body, and no `error` beside it.
+ * Returns the fields of a logged response. Vault logs responses to rekeys and root token generations as one string: an
+ * HMAC, or JSON on a device with `log_raw`. Vault 1 puts the errors of such requests in the body, with no `error`
+ * field.
  */
 function parseLoggedResponse(data: Fields): { readonly said: Fields; readonly hashedReply?: string } {
   const body = data['http_raw_body'] ?? data['http_raw_body_error'];
@@ -102,15 +109,18 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^sys\/storage\/raft\/snapshot(?:-force)?$/, 'restored snapshot'],
 ];
 
-/** What people do together, or what undoes it, by the path of a call that changes something. */
+/** Returns the kind of key operation, seal or snapshot restore that a write to `path` belongs to, if any. */
 export function classifyKeyOperationPath(path: string): string | undefined {
   return KINDS.find(([pattern]) => pattern.test(path))?.[1];
 }
 
-/** Calls from the entries of all logs: a call has two in each, and those of two devices have HMACs with different salts. */
+/**
+ * Merges the entries of all logs into requests. A request has two entries per log, and each device uses its own HMAC
+ * salt.
+ */
 export class DeduplicatedAuditLogRequests {
   readonly #byId = new Map<string, AuditedRequest>();
-  /** The first log that has each call. */
+  /** The first log that contains each request, by request id. */
   readonly #logs = new Map<string, string>();
   readonly #matters: (call: AuditedRequest) => boolean;
 
@@ -126,7 +136,7 @@ export class DeduplicatedAuditLogRequests {
     this.#byId.set(call.id, known === undefined ? call : mergeRequests(known, call));
   }
 
-  /** In the order of their times. */
+  /** Returns the requests in chronological order. */
   sorted(): readonly AuditedRequest[] {
     const tracker = new AuditedKeyOperationTracker();
     return [...this.#byId.values()]
@@ -151,16 +161,13 @@ function mergeRequests(one: AuditedRequest, other: AuditedRequest): AuditedReque
   };
 }
 
-/** The calls of one operation of a quorum, in their order. */
+/** The requests of one key operation, in order. */
 export interface AuditedKeyOperation {
   readonly kind: string;
   readonly calls: readonly AuditedRequest[];
 }
 
-/**
- * The quorum operations among these calls: those with one nonce belong together. Cancelling one gives nobody any power,
- * and is none.
- */
+/** Groups requests into key operations by their nonces. Cancellations are ignored, because they grant no access. */
 export function groupRequestsByKeyOperation(calls: readonly AuditedRequest[]): readonly AuditedKeyOperation[] {
   const groups = new Map<string, Set<AuditedRequest>>();
   for (const call of calls) {

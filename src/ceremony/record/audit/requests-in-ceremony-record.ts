@@ -4,48 +4,50 @@ import { extractAuditHmacInput } from './audit-hmacs.ts';
 import type { AuditedRequest } from './requests-in-audit-log.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
 
-/** A call of a ceremony that changed something, as its record has it. */
+/** A state-changing request, as it appears in a ceremony's record. */
 export interface RecordedRequest {
-  /** The line of the record. */
+  /** The line's sequence number in the record. */
   readonly seq: number;
   readonly peer: string;
-  /** `PUT sys/rotate/root/init` */
+  /** Method and path, such as `PUT sys/rotate/root/init`. */
   readonly request: string;
-  /** It was made between these, in milliseconds since 1970 by the clock of who ran the ceremony. */
+  /** The request was made between `after` and `at`, in Unix milliseconds by the administrator's clock. */
   readonly after: number;
   readonly at: number;
-  /** What makes it known in a log; without them it is known by its path and time. */
+  /** The nonce or accessor identifies the request in a log. Without either, it is matched by path and time. */
   readonly nonce?: string;
   readonly accessor?: string;
-  /** It was started only to prove that the login may, and cancelled at once. */
+  /** Whether the operation was started only to test the token's capabilities, and cancelled immediately. */
   readonly isTrial?: boolean;
 }
 
-/** What a record says for a comparison with audit logs. */
+/** The parts of a record that are compared with audit logs. */
 export interface RecordedCeremony {
   readonly id: string;
   readonly kind: string;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly from: number;
   readonly to: number;
   readonly closed: boolean;
   readonly peers: ReadonlySet<string>;
   readonly calls: readonly RecordedRequest[];
-  /** When it downloaded a snapshot. */
+  /** Time windows of snapshot downloads. */
   readonly snapshots: readonly Pick<RecordedRequest, 'after' | 'at'>[];
-  /** When a rotation deleted the server's copy of its new shares. */
+  /** Time windows in which a rotation deleted the server's backup of the new shares. */
   readonly backupDeletions: readonly Pick<RecordedRequest, 'after' | 'at'>[];
-  /** When it was about to start an operation, and no answer says that it did: the start may be in the logs. */
+  /** Time windows of attempts to start an operation with no recorded response. The start may still be in the logs. */
   readonly unanswered: readonly Pick<RecordedRequest, 'after' | 'at'>[];
-  /** What logs have in place of a nonce or accessor: the text itself, for devices that write raw entries, and its HMACs. */
+  /** The logged forms of each nonce or accessor: the plaintext, for devices that write raw entries, and its HMACs. */
   readonly texts: ReadonlyMap<string, readonly string[]>;
-  /** Those of which the record has no HMAC. */
+  /** The nonces and accessors for which the record has no HMAC. */
   readonly unhashed: ReadonlySet<string>;
-  /** The nonces of its operations on Vault 2, which logs all their calls, and the reply to the start in place of the nonce. */
+  /**
+   * Nonces of operations on Vault 2, which logs all their requests, with the start's response in place of the nonce.
+   */
   readonly loggedByReply: ReadonlyMap<string, { readonly hashed: boolean }>;
-  /** Of all its operations, also of those that servers write into no log. */
+  /** Nonces of all the ceremony's operations, including those that servers do not log. */
   readonly nonces: ReadonlySet<string>;
-  /** When it gave a share to a sealed peer. */
+  /** The times at which the ceremony submitted a share to a sealed peer. */
   readonly unseals: readonly { readonly peer: string; readonly at: number }[];
 }
 
@@ -55,7 +57,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
   const calls = lines.flatMap((line, index): RecordedRequest[] => {
     const call = extractRequest(line);
     if (call === undefined) return [];
-    // A custodian who is not in the room gives a share long before it is recorded.
+    // A remote custodian submits a share long before it is recorded.
     const before = line.event === 'share.accepted' ? 0 : index - 1;
     return [{ seq: line.seq, after: times[before] ?? 0, at: times[index] ?? 0, ...call }];
   });
@@ -104,7 +106,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
   };
 }
 
-/** The HMACs of each operation's start on Vault 2, by its nonce and by the nonces of its verification. */
+/** Returns the HMACs of each operation's start on Vault 2, keyed by its nonce and by its verification nonces. */
 function replyHashes(lines: readonly RecordLine[]): ReadonlyMap<string, readonly string[]> {
   const byNonce = new Map<string, readonly string[]>();
   let latest: readonly string[] | undefined;
@@ -125,7 +127,7 @@ function extractNonce(line: RecordLine): string | undefined {
   return typeof nonce === 'string' && nonce !== '' ? nonce : undefined;
 }
 
-/** Sealed servers and new ones write nothing to a log. */
+/** Sealed and uninitialised servers write no audit log. */
 const UNAUDITED_REQUEST = / sys\/(?:unseal|init)$/;
 
 function extractRequest(line: RecordLine): Omit<RecordedRequest, 'seq' | 'after' | 'at'> | undefined {
@@ -168,7 +170,10 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   DELETE: ['delete'],
 };
 
-/** Whether a logged call can be the recorded one, by its path, and by its time where the record has no nonce for it. */
+/**
+ * Reports whether a logged request can be the recorded one, by path, and by time if the record has no nonce or
+ * accessor.
+ */
 export function matchesAuditedRequest(recorded: RecordedRequest, logged: AuditedRequest): boolean {
   const [method = '', path = ''] = recorded.request.split(' ');
   const paths = [logged.path, `${logged.namespace}/${logged.path}`];
@@ -179,8 +184,8 @@ export function matchesAuditedRequest(recorded: RecordedRequest, logged: Audited
 }
 
 /**
- * Whether a call came after the end of a ceremony. A share that is assigned to an operation by its position in the logs
- * is then part of a later operation, whose start is in a log that is missing.
+ * Reports whether a request came after the end of a ceremony. If so, a share that was assigned to an operation by its
+ * position in the logs belongs to a later operation, whose start is in a missing log.
  */
 export function isRequestAfterCeremonyEnd({ closed, to }: RecordedCeremony, { at }: AuditedRequest): boolean {
   return closed && at > to + CLOCK_TOLERANCE_MS;

@@ -22,9 +22,9 @@ import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hmacs
 export interface AuditVerificationOptions {
   readonly lines: readonly RecordLine[];
   readonly logs: readonly AuditLogInput[];
-  /** The other ceremonies that are known, which may explain what else is in the logs. */
+  /** Returns the other known ceremonies, which may explain the remaining log entries. */
   readonly others: () => Promise<readonly RecordedCeremony[]>;
-  /** Asks a server for what its audit devices write in place of a text, where the record does not say it. */
+  /** Fetches the audit devices' HMACs of a value from a server. Used if the record has none. */
   readonly ask?: (text: string) => Promise<AuditHashes>;
   readonly signal?: AbortSignal | undefined;
 }
@@ -35,14 +35,15 @@ export interface AuditVerificationResult {
 }
 
 /**
- * Compares a ceremony's record with the audit logs of its servers: whether they have its calls, and which quorum
- * operations they have besides.
- * @throws QuorateError as `readAuditLogs`, and whatever `ask` and `others` throw.
+ * Compares a ceremony's record with its servers' audit logs: checks that they contain its requests, and lists any other
+ * key operations.
+ * @throws QuorateError as `readAuditLogs`, and any error from `ask` and `others`.
  */
 export async function verifyAgainstAuditLogs(options: AuditVerificationOptions): Promise<AuditVerificationResult> {
   const [known, asked] = await askForMissing(summariseRecordForAudit(options.lines), options.ask);
   const isNamed = createRequestFilter(known);
-  // Quorum operations count at any time. Other calls that the record names may be made all day.
+  // Keep key operations from any time. Other requests in the record may be routine, so keep them only during the
+  // ceremony.
   const logged = new DeduplicatedAuditLogRequests(
     (call) =>
       classifyKeyOperationPath(call.path) !== undefined ||
@@ -82,7 +83,7 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
 
 type AuditFinding = readonly [severity: RecordVerificationFinding['severity'], text: string];
 
-/** Adds what a server says of the texts of which the record has no HMAC. */
+/** Adds HMACs from a server for the values that have none in the record. */
 async function askForMissing(
   ceremony: RecordedCeremony,
   ask: AuditVerificationOptions['ask'],
@@ -98,9 +99,9 @@ async function askForMissing(
   return [{ ...ceremony, texts }, missing];
 }
 
-/** Returns a test for calls with a path, a nonce or a token of the ceremony. */
+/** Returns a predicate for requests that have one of the ceremony's paths, nonces or tokens. */
 function createRequestFilter({ calls, texts }: RecordedCeremony): (call: AuditedRequest) => boolean {
-  // The revocation of a root token is known by its accessor.
+  // A root token's revocation is identified by its accessor.
   const paths = calls.flatMap(({ request, accessor }) => (accessor === undefined ? (request.split(' ')[1] ?? []) : []));
   const known = new Set([...texts.values()].flat());
   return ({ path, nonces, accessors }) =>
@@ -120,7 +121,7 @@ function logFindings({ file, from, unread, cut }: AuditLogCoverage): AuditFindin
   ];
 }
 
-/** Ceremonies that begin with servers that are sealed or new, which log nothing. */
+/** Ceremonies that start with sealed or uninitialised servers, which log nothing. */
 const KINDS_STARTING_UNAUDITED = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
 function spanFindings(
@@ -189,8 +190,8 @@ function callFindings(
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not return the HMACs: ${asked}.`;
     const cause = isVault2
-      ? 'Vault 2 logs an HMAC of the response in place of the nonce, and the record lacks that HMAC. The requests match by path and time only'
-      : `the record has no HMACs of the nonces.${why} Use --cluster to get them from a server that still has the same audit device`;
+      ? 'Vault 2 logs an HMAC of the response instead of the nonce. The record does not contain that HMAC, so requests are matched by path and time only'
+      : `the audit logs contain nonces only as HMACs, which the record lacks.${why} Use --cluster to get them from a server that still has the audit device that wrote the logs`;
     said.push([
       'unchecked',
       `${formatCount(unsure.length, 'request', 'requests')} cannot be attributed to this ceremony with certainty: ${cause}`,
@@ -205,7 +206,7 @@ function callFindings(
   return said;
 }
 
-/** The records of other ceremonies are not verified here. */
+/** Notes the concurrent ceremonies that explain other log entries. Their records are not verified here. */
 function ownedFindings(others: readonly KeyOperationOutsideCeremony[]): AuditFinding[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
@@ -220,14 +221,14 @@ function otherFinding(one: KeyOperationOutsideCeremony, alone: boolean): AuditFi
   const how = one.completed === undefined ? 'result not logged' : result;
   const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
   if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
-  // Whoever has one record alone cannot know of other ceremonies.
+  // Without other records to compare with, an unknown operation outside the ceremony is only a note.
   return [
     alone ? 'note' : 'unchecked',
-    `operation outside the time of this ceremony, whose ceremony record is not stored next to this one: ${what}`,
+    `operation before or after this ceremony, with no matching record in the records folder: ${what}`,
   ];
 }
 
-/** Clients choose what they are called. */
+/** Sanitises and truncates a client-controlled string. */
 function printable(text: string): string {
   return text.replaceAll(/\p{Cc}|\p{Cf}/gu, '?').slice(0, 100);
 }

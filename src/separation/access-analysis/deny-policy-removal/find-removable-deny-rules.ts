@@ -44,7 +44,9 @@ export class RemovableDenyRuleSearch {
   readonly #restricted: Restricted[] = [];
   /** The steps that break a link, by the link's id. */
   readonly #trails = new Map<string, readonly PrivilegeEscalationStep[]>();
-  /** Results of this class: their originals are reduced again, so they need not be. */
+  /**
+   * Credentials that this class produced. They need no further reduction, because their originals are reduced again.
+   */
   readonly #reduced = new WeakSet<SimulatedVaultToken>();
   #hasChanged = false;
 
@@ -121,7 +123,7 @@ export class RemovableDenyRuleSearch {
   }
 }
 
-/** Rules out requests for all holders of some policies at once, so that thousands of holders are not asked one by one. */
+/** Returns a filter that rules out requests for all holders of the same policies at once, as there may be thousands. */
 function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
   const rules = [...token, ...identity]
     .flatMap((key) => world.policies.get(key)?.rules ?? [])
@@ -133,7 +135,7 @@ function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedV
       .map(({ rule }) => rule);
     const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
     if (parameters === undefined || granting.length === 0) return granting.length > 0;
-    // Rules for one path pool their allowed parameters.
+    // Rules for the same path merge their allowed parameters.
     return [...granting, ...covering.filter(({ allowed }) => allowed !== undefined)].some(({ allowed, denied }) =>
       allowsParameters({ bits, rules: [], allowed, denied, required: [] }, parameters),
     );

@@ -25,7 +25,9 @@ import {
   type NamespacedGroup,
 } from './policy-removal-requests.ts';
 
-/** One chain of links by which a credential has something. The credential loses it when each of its routes is broken. */
+/**
+ * One chain of links that gives a credential a policy or template value, which is lost once all its routes are broken.
+ */
 export interface PolicyAttachmentRoute {
   /** `token` and `identity` lead to a policy; the other kinds to values that templated rules read. */
   readonly kind: 'token' | 'identity' | 'entity' | 'group' | 'alias';
@@ -40,7 +42,7 @@ export function listPolicyAttachmentRoutes(
   credential: SimulatedVaultToken,
 ): readonly PolicyAttachmentRoute[] {
   const { role, entity: known } = credential;
-  // A token alone cannot log in again, and the server refuses it once its entity is deleted.
+  // A bare token cannot log in again, and the server rejects it once its entity is deleted.
   const login =
     role === undefined || known === undefined ? [] : [buildEntityAliasRemoval(role, known.namespace, known.entity)];
   const memberships = listMemberships(world, credential, login);
@@ -96,7 +98,7 @@ interface Membership {
   readonly links: readonly RemovablePolicyAttachment[];
 }
 
-/** One entry for each chain of groups, so a group that is reached in two ways appears twice. */
+/** Lists one membership per chain of groups, so a group that is reached in two ways appears twice. */
 function listMemberships(
   world: ClusterAccessModel,
   { entity, group }: SimulatedVaultToken,

@@ -9,21 +9,19 @@ import {
   type ClusterAccessModel,
 } from '../cluster-model.ts';
 
-/**
- * The requests that detach a policy from its holder. `removals.real.test.ts` tries each kind on OpenBao and Vault.
- */
+/** A request that detaches a policy from its holder. `removals.real.test.ts` tries each kind on OpenBao and Vault. */
 
 export interface PolicyRemovalRequest {
-  /** From the root namespace. `{}` stands for an id that exports do not contain. */
+  /** Path from the root namespace. `{}` stands for an id that exports do not contain. */
   readonly path: string;
   readonly bits: number;
-  /** The request has its effect with any one of these. */
+  /** Any one of these parameters is enough for the request to have its effect. */
   readonly parameters?: readonly string[];
 }
 
 /** One link between a credential and a policy, with the requests that break the link. */
 export interface RemovablePolicyAttachment {
-  /** Unique on a cluster. */
+  /** Unique within a cluster. */
   readonly id: string;
   /** Completes "deletes PATH, which …". */
   readonly effect: string;
@@ -51,7 +49,9 @@ const write = (path: string, ...parameters: string[]): PolicyRemovalRequest => (
   ...(parameters.length === 0 ? {} : { parameters }),
 });
 
-/** Deleting or writing an entity or a group. The bare path takes the id or the name in the request's body. */
+/**
+ * Lists the requests that delete or write an entity or a group. The bare path takes the id or name in the request body.
+ */
 function editIdentity(
   namespace: string,
   kind: 'entity' | 'group',
@@ -143,11 +143,11 @@ export function buildGroupMembershipRemoval(
   return { id: `member ${group.id}`, effect: `removes the membership in group ${group.name}`, listRequests };
 }
 
-/** The values that a templated rule reads from a group: without them the rule is dropped. */
+/** Builds the link to a group's name and metadata. A templated rule that reads them is dropped if they are missing. */
 export function buildGroupTemplateValuesChange({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
   return {
     id: `group-values ${group.id}`,
-    effect: `changes the values that templates read from group ${group.name}`,
+    effect: `changes the name or metadata of group ${group.name} that policy templates read`,
     listRequests: () => editIdentity(namespace, 'group', group).writes('name', 'metadata'),
   };
 }
@@ -155,7 +155,7 @@ export function buildGroupTemplateValuesChange({ group, namespace }: NamespacedG
 export function buildAliasTemplateValuesChange(namespace: string, alias: Alias): RemovablePolicyAttachment {
   return {
     id: `alias-values ${alias.id}`,
-    effect: `changes the values that templates read from alias ${alias.name}`,
+    effect: `changes the name or metadata of alias ${alias.name} that policy templates read`,
     listRequests: () => editAlias(namespace, alias, ['name', 'custom_metadata', 'canonical_id']),
   };
 }
@@ -172,7 +172,9 @@ export function buildEntityPolicyRemoval(
   };
 }
 
-/** A merge keeps the source entity's tokens and groups, and drops all of its policies. */
+/**
+ * Builds the link to all of an entity's policies. A merge drops them, and keeps the source entity's tokens and groups.
+ */
 export function buildAllEntityPoliciesRemoval(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
   return {
     id: `entity-policies ${entity.id}`,
@@ -181,7 +183,10 @@ export function buildAllEntityPoliciesRemoval(namespace: string, entity: Exporte
   };
 }
 
-/** Without this link, the next login by the role creates an entity that has no policies and no groups. */
+/**
+ * Builds the link from a role's login to its entity. Without it, the next login creates an entity without policies or
+ * groups.
+ */
 export function buildEntityAliasRemoval(
   role: NamespacedRole,
   namespace: string,
@@ -201,7 +206,7 @@ export function buildEntityAliasRemoval(
   ];
   return {
     id: `login ${getRoleApiPath(role)} ${entity.id}`,
-    effect: `detaches the next login from entity ${entity.name}`,
+    effect: `makes the next login use a new entity instead of ${entity.name}`,
     listRequests,
   };
 }
@@ -219,7 +224,9 @@ export function buildRolePolicyRemoval(role: NamespacedRole, key: NamespacedPoli
   };
 }
 
-/** All of a role's policies at once. A directory's user can still log in when the server's entry is deleted. */
+/**
+ * Builds the link to all of a role's policies. A directory user can still log in after their entry in Vault is deleted.
+ */
 export function buildAllRolePoliciesRemoval(role: NamespacedRole): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => {
@@ -255,7 +262,9 @@ export function getRoleApiPath({ namespace, mount, kind, name }: NamespacedRole)
   return `${namespace}auth/${mount}${ROLE_FOLDERS[kind]}/${name}`;
 }
 
-/** Patterns that cover all requests above, relative to a namespace: a credential without any of them breaks no link. */
+/**
+ * Lists namespace-relative patterns that cover all requests above. A credential that matches none cannot break a link.
+ */
 export function listPolicyRemovalRequestPatterns(authMounts: readonly string[]): readonly PolicyRemovalRequest[] {
   const identity = ['entity', 'group', 'group-alias', ...ENTITY_ALIAS_PATHS].flatMap((kind) => [kind, `${kind}/{...}`]);
   const auth = authMounts.flatMap((mount) =>

@@ -12,9 +12,10 @@ export interface TokenAfterPolicyRemoval {
 }
 
 /**
- * Lists the reduced credentials that may be allowed more than the whole one. All subsets of links would be too many, but
- * a request needs at most two policies, one that allows it and one that adds sudo, and fewer other policies never
- * hinder it. So each such choice is kept while everything else is removed. Single links come first, for short reports.
+ * Lists the reduced credentials that may be allowed more than the original. Trying all subsets of links is infeasible,
+ * but a request needs at most two policies, one that allows it and one that adds sudo, and removing the others never
+ * blocks it. So each such choice is kept while everything else is removed. Single links come first, to keep reports
+ * short.
  */
 export function listTokensAfterPolicyRemoval(
   world: ClusterAccessModel,
