@@ -1,30 +1,38 @@
 import type { ApiKeyIssueResult } from './idempotent-secret-id.ts';
 import type { ApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 
-/** The keys of one role: secret ids of an AppRole, or client certificates. */
+/** Manages the API keys of one role: AppRole secret IDs or client certificates. */
 export interface RoleApiKeyClient {
   readonly at: AuthRoleRef;
   readonly role: AuthRoleSettings;
-  /** All that work, oldest first. @throws QuorateError `denied`, `server-error`. */
+  /**
+   * Lists the valid keys, oldest first.
+   * @throws QuorateError `denied`, `server-error`.
+   */
   list(): Promise<readonly ApiKey[]>;
   /**
-   * A new key, or the one that the idempotency key `once` has.
-   * @param wrap seconds for which the server keeps it for whoever opens it first.
-   * @throws QuorateError `usage` for what this kind cannot do; `denied`, `server-error`, `outcome-unknown`.
+   * Issues a key, or returns the key already issued for the idempotency key `once`.
+   * @param wrap TTL of the response-wrapping token, in seconds.
+   * @throws QuorateError `usage` for an option that this kind of key does not support; `denied`, `server-error`,
+   * `outcome-unknown`.
    */
   issue(
     ask: () => Promise<ApiKeyRequest>,
     options: { readonly wrap?: number | undefined; readonly once?: string | undefined },
   ): Promise<ApiKeyIssueResult>;
-  /** Waits until a new key works at each peer. @returns those at which it does not, after a while. */
+  /**
+   * Waits until a new key works on every peer.
+   * @returns the peers on which it still fails after the timeout.
+   */
   waitForPeers(key: ApiKey, signal: AbortSignal): Promise<readonly string[]>;
   /**
-   * Revokes a key, and sees that it can log in no more.
-   * @returns whether there was one. @throws QuorateError `denied`, `server-error`, `lease-unrevoked` when it lives on.
+   * Revokes a key and verifies that it can no longer log in.
+   * @returns whether the key existed.
+   * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if the key remains valid.
    */
   end(accessor: string): Promise<boolean>;
-  /** What `--login` takes, for a key in `file`. */
+  /** Returns the `--login` value for a key stored in `file`. */
   login(file: string, wrapped: boolean): string;
-  /** Why keys end earlier than was asked for, and what to do. */
+  /** Explains why keys expire earlier than requested, and how to raise the limit. */
   limit(wanted: number): string;
 }

@@ -18,7 +18,7 @@ export interface ApiKeyLastUse {
 
 /** The logins with API keys in a set of audit logs. */
 export interface ApiKeyUsage {
-  /** The last login by each key's id, which audit logs have in plaintext. */
+  /** The last login by key ID. Audit logs contain the ID in plaintext. */
   readonly lastUses: ReadonlyMap<string, ApiKeyLastUse>;
   readonly logs: readonly AuditLogSummary[];
   /** The reasons why a login may have been missed. */
@@ -54,6 +54,9 @@ export async function readApiKeyUsage(inputs: readonly AuditLogInput[], signal?:
   return { lastUses, logs, gaps };
 }
 
-/** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */
+/**
+ * Reports whether the logs prove that a key was unused in the period they cover. Keys issued by other tools have no ID
+ * to search for.
+ */
 export const isApiKeyUnusedInAuditLogs = ({ id }: ApiKey, { lastUses, logs, gaps }: ApiKeyUsage): boolean =>
   id !== undefined && logs.length > 0 && gaps.length === 0 && !lastUses.has(id);

@@ -8,52 +8,51 @@ import { buildTransitTokenRole, buildTransitKeyRules } from './engines/transit-t
 import type { AuthRoleDefinition, AccessSetupFile, LoadedAccessSetupFile } from './setup-file-schema.ts';
 
 /**
- * What a role's policy and rate limit are called. No name in a setup file has a dot: two files cannot mean the same by it.
+ * Returns the name of a role's policy and rate limit quota. Names in setup files cannot contain dots, so two files
+ * never produce the same name.
  */
 export const rolePolicyName = ({ name }: Pick<AccessSetupFile, 'name'>, role: string): string =>
   `quorate-access.${name}.${role}`;
-/** The policy of whoever looks after the keys of a file's roles. */
+/** Returns the name of the policy for managing the API keys of a setup file's roles. */
 export const apiKeyAdminPolicyName = ({ name }: Pick<AccessSetupFile, 'name'>): string => `quorate-access.${name}`;
 
 export type CertAuthRoleWithPkiIssuer = Extract<AuthRoleDefinition, { readonly method: 'cert' }> & {
   readonly authority: string;
 };
 
-/** The roles whose keys are certificates that an engine of the server signs. */
+/** Lists the roles whose API keys are certificates signed by a PKI engine on the server. */
 export const listCertAuthRolesWithPkiIssuer = ({
   roles,
 }: Pick<AccessSetupFile, 'roles'>): readonly CertAuthRoleWithPkiIssuer[] =>
   roles.filter((one): one is CertAuthRoleWithPkiIssuer => one.method === 'cert' && one.authority !== undefined);
 
-/** Those of which `quorate access key` makes the keys. */
+/** Lists the roles whose keys `quorate access key` issues. */
 export const listRolesWithApiKeys = (setup: Pick<AccessSetupFile, 'roles'>): readonly AuthRoleDefinition[] => [
   ...setup.roles.filter(({ method }) => method === 'approle'),
   ...listCertAuthRolesWithPkiIssuer(setup),
 ];
 
-/** How the policy of a key's logins begins: several files may have keys in one engine. */
+/** Returns the header that ties a transit key's policy to its setup file. Several files may have keys in one engine. */
 export const buildManagedPolicyHeader = (setup: Pick<AccessSetupFile, 'name'>): string =>
   `# ${apiKeyAdminPolicyName(setup)}\n`;
 
-/** Everybody may look at and end their own login. */
+/** Rules that let a token look up and revoke itself. */
 const OWN_TOKEN_RULES: readonly PolicyRule[] = [
   ['auth/token/lookup-self', 'read'],
   ['auth/token/revoke-self', 'update'],
 ];
 
-/** What not every server can. */
+/** Features that only some servers support. */
 export interface SupportedVaultFeatures {
-  /** Demand check-and-set of whoever writes a policy. */
+  /** Whether policy writes can be made to require check-and-set. */
   readonly checksPolicies: boolean;
-  /** Limit the logins of one role of the cert method. Vault 1.14 takes such a limit, and lets everybody in. */
+  /** Whether logins can be rate-limited per cert role. Vault 1.14 accepts such a quota but does not enforce it. */
   readonly limitsCertificates: boolean;
-  /** Keep a certificate that is issued within the ttl of its role, whatever a request says. */
+  /** Whether issued certificates stay within the role's TTL, regardless of request parameters. */
   readonly limitsLifetimes: boolean;
 }
 
-/**
- * Everything, in the order in which it is written.
- */
+/** Builds a setup file's auth roles, policies and related resources, in write order. */
 export function buildAuthRoleAndPolicyResources(
   { setup, files }: LoadedAccessSetupFile,
   abilities: SupportedVaultFeatures,
@@ -67,7 +66,7 @@ export function buildAuthRoleAndPolicyResources(
     });
   const keyed = listRolesWithApiKeys(setup);
   const withSecrets = keyed.filter(({ method }) => method === 'approle');
-  // Certificates come after the engines that sign them.
+  // Cert roles are written later, after the PKI engines that sign their certificates.
   const late = new Set(listCertAuthRolesWithPkiIssuer(setup).map(getAuthRolePath));
   const logins = buildAuthResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
   return [
@@ -109,13 +108,14 @@ export function buildAuthRoleAndPolicyResources(
 const loginsOf = ({ name, network, roles }: AccessSetupFile): readonly AuthRoleSpec[] =>
   roles.map((one) => ({ ...one, policies: [rolePolicyName({ name }, one.name)], network: one.network ?? network }));
 
-/** Begins the URIs in a certificate that is a key. */
+/** Prefix of the URI SANs in a certificate that serves as an API key. */
 export const CERTIFICATE_URN_PREFIX = 'urn:quorate:';
 
 /**
- * What signs the keys of a role that are certificates, and the login that takes them. They have a URI that nothing else in
- * the engine gives, so that no other role's keys pass for them; the engine's own name, as their unit, says who signs.
- * @param authority the engine's own certificate, PEM.
+ * Builds the PKI role that signs a role's client certificates, and the cert auth role that accepts them. The
+ * certificates carry a URI SAN that no other role in the engine issues, so other roles' keys cannot pass for them.
+ * Their OU names the signing engine.
+ * @param authority the engine's CA certificate, PEM.
  */
 export function buildCertAuthResources(
   setup: AccessSetupFile,
@@ -131,7 +131,7 @@ export function buildCertAuthResources(
     ou: [role.authority],
     allow_any_name: false,
     allowed_domains: [],
-    // The name is that of the role, which need be no domain.
+    // The common name is the role name, which need not be a domain.
     enforce_hostnames: false,
     cn_validations: ['disabled'],
     allowed_user_ids: ['*'],
@@ -149,7 +149,7 @@ export function buildCertAuthResources(
   ];
 }
 
-/** The same as for secret ids. */
+/** Matches the default TTL of secret IDs. */
 const DEFAULT_CERTIFICATE_TTL_SECONDS = 30 * 86_400;
 
 export const pkiSigningRolePath = (setup: AccessSetupFile, { authority, name }: CertAuthRoleWithPkiIssuer): string =>
@@ -159,8 +159,8 @@ const signPath = (setup: AccessSetupFile, { authority, name }: CertAuthRoleWithP
   `${authority}/sign/${rolePolicyName(setup, name)}`;
 
 /**
- * After five logins with wrong keys, servers refuse all keys of that role for 15 minutes (OpenBao 2.7.2, Vault 1.14.0): one
- * service that still has its old key would stop all others. Keys of 32 random bytes need no such protection.
+ * Disables user lockout. After five failed logins, servers reject all keys of the role for 15 minutes (OpenBao 2.7.2,
+ * Vault 1.14.0), so one service with an old key would lock out all others. Keys of 32 random bytes need no lockout.
  */
 const disableUserLockout = (mount: string): VaultResource =>
   createVaultResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
@@ -177,7 +177,7 @@ const lifetimeParameters = (setup: AccessSetupFile): ReadonlyMap<string, string>
     ),
   ]);
 
-/** Issue keys, see who has them, end them. */
+/** Builds the policy rules for issuing, listing and revoking keys. */
 function buildKeyAdminRules(setup: AccessSetupFile): readonly PolicyRule[] {
   const withSecrets = setup.roles.filter(({ method }) => method === 'approle');
   const ofSecrets = withSecrets.flatMap(({ mount, name }): readonly PolicyRule[] => {
@@ -212,7 +212,7 @@ const certificateRules = (setup: AccessSetupFile): readonly PolicyRule[] =>
     ];
   });
 
-/** A server counts each client address by itself, and each server counts for itself (OpenBao 2.7.2). */
+/** Builds a role's login rate limit. Each server counts separately, per client address (OpenBao 2.7.2). */
 function rateLimit(setup: AccessSetupFile, one: AuthRoleDefinition): readonly VaultResource[] {
   const rate = one['logins-per-minute'];
   if (rate === undefined) return [];

@@ -14,15 +14,15 @@ import type { AccessSetupFile } from './setup-file-schema.ts';
 
 interface Options {
   readonly flavour: ServerProduct;
-  /** Whether the authorities of the file can sign once its engines are set up; otherwise people have to do something first. */
+  /** Whether the file's CAs can sign as soon as its engines are set up, without a manual step. */
   readonly ready: boolean;
   readonly signal: AbortSignal;
 }
 
 /**
- * What the roles need whose keys are certificates. Where their authority is made by the same file, it is not there yet: the
- * login is told of it once it is.
- * @throws QuorateError `preflight-failed` for an engine without an authority; as `diffResources`.
+ * Plans the changes for roles whose keys are certificates. If the same file creates the CA, the role's changes are
+ * deferred until the CA exists.
+ * @throws QuorateError `preflight-failed` for an engine without a CA; as `diffResources`.
  */
 export async function planCertAuthRoles(
   session: PeerSession,
@@ -59,7 +59,7 @@ export async function planCertAuthRoles(
   return { changes, waiting };
 }
 
-/** The certificate of whoever signs a role's keys, PEM. */
+/** Reads the certificate of the CA that signs a role's keys, as PEM. */
 export const readRoleCaCertificate = async (
   session: PeerSession,
   { authority }: CertAuthRoleWithPkiIssuer,

@@ -14,14 +14,14 @@ import { CERTIFICATE_URN_PREFIX } from './build-auth-roles-and-policies.ts';
 import type { RoleApiKeyClient } from './api-key-client-interface.ts';
 
 /*
- * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.
+ * API keys that are client certificates. A PKI engine signs them; private keys are generated locally and never sent.
  *
- * A login by certificate asks nobody whether it was revoked: it goes by lists that it was given, at `auth/cert/crls`, and
- * for as long as they are there, past the end that they name (OpenBao 2.7.2, Vault 1.14.0). So each revoked certificate gets
- * a list of its own there, signed by its authority, which no later or older list of anybody can replace.
+ * The cert auth method does not query the CA for revocations. It uses the CRLs written to `auth/cert/crls` for as long
+ * as they exist, even after they expire (OpenBao 2.7.2, Vault 1.14.0). Each revoked certificate therefore gets its own
+ * CRL there, signed by its CA, which no newer or older CRL can overwrite.
  */
 
-/** Servers have a certificate begin so much earlier, in milliseconds, for clocks that are behind. */
+/** How far servers backdate a certificate, to allow for clock skew. */
 const CERTIFICATE_BACKDATE_MS = 30_000;
 const DAY_MS = 86_400_000;
 const MAX_ISSUE_ATTEMPTS = 3;
@@ -30,16 +30,17 @@ const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 interface CertificateRoleContext {
   readonly session: ClusterSession;
   readonly at: AuthRoleRef;
-  /** The engine that signs. */
+  /** Mount path of the signing PKI engine. */
   readonly engine: string;
-  /** Its role, for this one's keys. */
+  /** The PKI role that signs this auth role's keys. */
   readonly signing: string;
-  /** The URI that this role's certificates have, and no others. */
+  /** The URI SAN that only this role's certificates have. */
   readonly mark: string;
 }
 
 /**
- * Undefined for a role that is not there, or whose certificates somebody else issues.
+ * Creates a client for a cert role's API keys. Returns undefined if the role does not exist or quorate does not issue
+ * its certificates.
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function createCertificateApiKeyClient(
@@ -83,12 +84,12 @@ export async function createCertificateApiKeyClient(
       const request = await ask();
       if (request.networks.length > 0) {
         throw new QuorateError('usage', '--network applies only to AppRole secret IDs', {
-          hint: `Role ${at.role} uses client certificates, which work from every network that the role allows.`,
+          hint: `Role ${at.role} uses client certificates, which cannot be restricted individually. Set the network on the role instead.`,
         });
       }
       return { ...(await issue(place, request)), ...NEWLY_ISSUED_API_KEY_FLAGS };
     },
-    // Whoever has a certificate is judged by the role alone, which is there.
+    // A certificate login depends only on the role, which already exists.
     waitForPeers: () => Promise.resolve([]),
     end: (accessor) => revokeCertificateKey(place, accessor),
     login(file) {
@@ -114,7 +115,7 @@ async function readAll(place: CertificateRoleContext): Promise<readonly Certific
     .sort((one, other) => one.key.created - other.key.created);
 }
 
-/** Undefined for what is no key of the role, and for one that has expired. */
+/** Reads a certificate. Returns undefined if it is missing, has expired or is not a key of the role. */
 async function read(
   { session, engine, mark }: CertificateRoleContext,
   serial: string,
@@ -135,7 +136,7 @@ async function read(
   const key = {
     accessor: plain(certificate.serialNumber),
     holder: typeof holder === 'string' ? holder.replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined,
-    // As audit logs have it.
+    // Audit logs show the serial number in decimal.
     id: decimal(certificate.serialNumber),
     created,
     expires,
@@ -152,7 +153,7 @@ const plain = (serial: string): string => serial.replaceAll(':', '').toLowerCase
 const withColons = (accessor: string): string => accessor.replaceAll(/..(?!$)/g, '$&:');
 const decimal = (serial: string): string => BigInt(`0x${plain(serial)}`).toString();
 
-/** The serial numbers that the login refuses, with the names of their lists. */
+/** Maps each serial number that the cert auth method rejects to the name of its CRL. */
 async function listRevokedSerials({
   session,
   at,
@@ -176,7 +177,7 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
         ];
   let failure: QuorateError | undefined;
   for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
-    // Another one each time: a certificate whose reply was lost is of no use to anybody.
+    // Use a new key pair for each attempt, so that a certificate whose response was lost is unusable.
     const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
     const csr = await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm: ALGORITHM });
     const body = {
@@ -193,7 +194,7 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
         return { ...made.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
       }
       failure = toResponseError('the server', `POST ${path}`, reply, HINT);
-      // It may have been made although the audit device failed.
+      // After a 5xx, such as an audit device failure, the certificate may still have been issued.
       if (reply.status < 500) throw failure;
     } catch (error) {
       if (!isNoResponseError(error)) throw error;
@@ -213,7 +214,7 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
 const HINT =
   'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
-/** One file, which curl, bao and quorate take as certificate and as key. */
+/** Bundles the certificate and private key into one PEM file, which curl, bao and quorate accept as both. */
 async function bundleCertificateAndKey(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
   const key = await exportPrivateKeyPem(privateKey);
   const whole = key.expose((bytes) => Buffer.concat([Buffer.from(ensureTrailingNewline(certificate)), bytes]));
@@ -230,17 +231,18 @@ async function revokeCertificateKey(place: CertificateRoleContext, accessor: str
   const serial = withColons(accessor);
   const found = await read(place, serial);
   if (found === undefined) return false;
-  // With the role, as whoever looks after the keys of a file may change no other lists, and the second in which it expires.
+  // The CRL's name includes the role, because a file's key administrator may not change other CRLs, and the
+  // certificate's expiry in seconds.
   const path = `auth/${at.mount}/crls/${signing}-${accessor}-${Math.ceil((found.key.expires ?? 0) / 1000)}`;
   const isRefused = async (): Promise<boolean> => {
-    // 400 where there is none.
+    // The server returns 400 if the CRL does not exist.
     const reply = await session.request('GET', path);
     const { serials } = getResponseData(reply);
     return typeof serials === 'object' && serials !== null && decimal(accessor) in serials;
   };
   if (await isRefused()) return false;
   const options = { repeatable: true };
-  // For others, who ask the authority itself. Whatever comes of it, the login has to refuse the certificate.
+  // Revoke at the CA too, for clients that check there. The auth method must reject the certificate even if this fails.
   const telling = await Promise.allSettled([session.write(`${engine}/revoke`, { serial_number: serial }, options)]);
   const list = {
     ...{ crl_number: 1, delta_crl_base_number: -1, next_update: '72h', format: 'pem' },

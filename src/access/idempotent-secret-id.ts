@@ -20,7 +20,7 @@ import {
 
 const HINT = 'Run quorate access setup to create the mounts and policies that idempotency keys need.';
 
-/** What is stored, encrypted: first what is asked for, then the key. Earlier versions chose the secret first. */
+/** The stored, encrypted content: first the request, later the key. Earlier versions stored the secret first. */
 const claimed = v.object({
   request: v.object({
     holder: v.string(),
@@ -32,24 +32,24 @@ const claimed = v.object({
 const issued = v.object({ secret: v.string() });
 
 export interface ApiKeyIssueResult extends IssuedApiKey {
-  /** Whether an earlier run made it. */
+  /** Whether an earlier run issued this key. */
   readonly again: boolean;
-  /** Whether the key that an earlier run made was revoked or has expired, so that this is another one. */
+  /** Whether this key replaces one from an earlier run that was revoked or has expired. */
   readonly afterEnded: boolean;
-  /** Whether somebody has rotated it since. */
+  /** Whether the key has been rotated since it was issued. */
   readonly replaced: boolean;
 }
 
-/** Of a key that no earlier run can have made. */
+/** Result fields for a key that no earlier run can have issued. */
 export const NEWLY_ISSUED_API_KEY_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
- * The key that an idempotency key stands for: the earlier one while it lives, else a new one.
+ * Returns the secret ID for an idempotency key: the earlier one while it is valid, otherwise a new one.
  *
- * What is asked for is stored first, under a claim that the new key carries too. Whoever stores their key first, by
- * check-and-set, has made the one that counts; everybody else revokes their own. A key of somebody who died in between was
- * given to nobody, and is found by its claim. No secret is ever registered twice, so one that was revoked stays so.
- * @param ask what is wanted; only called where there is nothing yet.
+ * The request is stored first, under a claim that the new key also carries. The first job to store its key by
+ * check-and-set wins, and the others revoke theirs. The key of a job that crashed in between was never handed out, and
+ * is found by its claim. No secret is registered twice, so a revoked one stays revoked.
+ * @param ask builds the request; called only if nothing is stored yet.
  * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueAppRoleSecretId`.
  */
 export async function issueSecretIdIdempotently(
@@ -100,7 +100,7 @@ export async function issueSecretIdIdempotently(
           if (!v.is(claimed, content)) throw notASecretId();
           return claimFor(content.request, true);
         }
-        // An earlier version of quorate died before it handed the key out.
+        // An earlier version of quorate crashed before it handed out the key.
         const stored = await findStored(content.secret);
         if (stored !== undefined) await discard(stored);
         return undefined;

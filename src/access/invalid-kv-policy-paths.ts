@@ -3,7 +3,7 @@ import { type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import type { AuthRoleDefinition, AccessSetupFile } from './setup-file-schema.ts';
 
-/** What the API of a KV store of version 2 has below its mount. */
+/** The first path segments of the KV version 2 API below its mount. */
 const KV2_PATH_SEGMENTS = [
   'data',
   'metadata',
@@ -17,13 +17,13 @@ const KV2_PATH_SEGMENTS = [
 
 interface InvalidKvPath {
   readonly path: string;
-  /** Where the values are. */
+  /** The API path of the secrets. */
   readonly values: string;
 }
 
 /**
- * What roles are allowed in vain, by the stores that the login may see and those that the file makes. `text` says what is
- * wrong, after `allowed`.
+ * Finds `allow` paths that grant nothing, in the KV stores that the token can see or the file creates. `text` describes
+ * the problem and follows "grants access to" in messages.
  * @throws QuorateError `server-error`, `sealed`.
  */
 export async function findInvalidKvPolicyPaths(
@@ -47,8 +47,8 @@ export async function findInvalidKvPolicyPaths(
 }
 
 /**
- * Of the paths in `allow`, those that are nothing in their KV store, because it is of version 2: policies take the paths of
- * the API, and not those of `bao kv get`. One that is allowed in both forms is meant for either version.
+ * Returns the paths that match nothing because their KV store is version 2: policies take API paths, not those of `bao
+ * kv get`. A path allowed in both forms is meant for either version and is not reported.
  */
 export function filterInvalidKvPaths(paths: readonly string[], stores: readonly KvMount[]): readonly InvalidKvPath[] {
   return paths.flatMap((path) => {

@@ -15,8 +15,8 @@ import {
 import type { RoleApiKeyClient } from './api-key-client-interface.ts';
 
 /**
- * The keys of a role, whichever kind they are.
- * @param mount of its method; by default AppRole's, and then that of certificates.
+ * Opens the client for a role's API keys, of either kind.
+ * @param mount the auth method's mount; by default `approle` is tried, then `cert`.
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function openApiKeyClientForRole(
@@ -35,8 +35,8 @@ export async function openApiKeyClientForRole(
 }
 
 /**
- * Those of all roles of a method, or of both by their usual names.
- * @param warn is told what this login may not see.
+ * Opens clients for all roles of an auth mount, by default of both `approle` and `cert`.
+ * @param warn called if the token may not list the cert roles.
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function openApiKeyClientsForAllRoles(

@@ -9,41 +9,41 @@ import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseSection, getResponseData } from '../vault/responses/parse.ts';
 import { pollUntil } from '../core/retry.ts';
 
-/** A role whose secret ids are the keys. */
+/** Identifies an auth role. */
 export interface AuthRoleRef {
-  /** Of the AppRole method. */
+  /** The auth method's mount path. */
   readonly mount: string;
   readonly role: string;
 }
 
-/** What the server says of a key. Times are milliseconds since 1970. */
+/** An API key's metadata from the server. Times are milliseconds since 1970. */
 export interface ApiKey {
-  /** By which it is looked up and revoked; it opens nothing. */
+  /** Identifies the key for lookup and revocation. It cannot be used to log in. */
   readonly accessor: string;
-  /** Undefined where something else than quorate made it. */
+  /** The key's owner; undefined if another tool issued the key. */
   readonly holder: string | undefined;
-  /** In the metadata, and so in the audit log at each login. */
+  /** An ID in the key's metadata, which the audit log shows at each login. */
   readonly id: string | undefined;
-  /** Of the idempotency key by which it was asked for, and of no other key that is in use. */
+  /** The claim of the idempotency key under which the key was issued. No other key in use has it. */
   readonly claim?: string | undefined;
   readonly created: number;
-  /** Undefined for one that never ends. */
+  /** Undefined if the key never expires. */
   readonly expires: number | undefined;
-  /** Seconds that it was made for; 0 for ever. */
+  /** The key's original TTL in seconds; 0 for no expiry. */
   readonly ttl: number;
   readonly networks: readonly string[];
-  /** The accessor of the key that this one was made to replace, and until when both work. */
+  /** The accessor of the key that this one replaces, and the end of the period in which both work. */
   readonly replaces: string | undefined;
   readonly overlapEnds: number | undefined;
-  /** When it was last used, where the server counts the uses of a key. */
+  /** Time of the last use. Known only if the server counts the key's uses. */
   readonly used: number | undefined;
 }
 
 export interface ApiKeyRequest {
   readonly holder: string;
-  /** Seconds; the role's own time where undefined. */
+  /** Seconds; defaults to the role's TTL. */
   readonly ttl?: number | undefined;
-  /** Within those of the role, which are meant where there are none. */
+  /** A subset of the role's networks; empty for all of them. */
   readonly networks: readonly string[];
   readonly replaces?: { readonly accessor: string; readonly until: number } | undefined;
 }
@@ -66,12 +66,12 @@ const refused = (path: string, reply: VaultResponse): QuorateError =>
   toResponseError('the server', `POST ${path}`, reply, HINT);
 
 export interface AuthRoleSettings {
-  /** Of an AppRole; no secret. */
+  /** The role ID of an AppRole. It is not secret. */
   readonly roleId: string | undefined;
-  /** Seconds that keys, and logins by them, last at most; 0 where the server's defaults count. */
+  /** Maximum TTLs, in seconds, of keys and of the tokens obtained with them; 0 for the server's default. */
   readonly keyTtl: number;
   readonly loginTtl: number;
-  /** Where its keys work; empty for everywhere. */
+  /** The networks from which the role's keys work; empty if unrestricted. */
   readonly networks: readonly string[];
 }
 
@@ -91,14 +91,20 @@ export async function readAppRole(session: Call, at: AuthRoleRef): Promise<AuthR
   };
 }
 
-/** All keys of a role, oldest first. @throws QuorateError `denied`, `server-error`. */
+/**
+ * Lists a role's secret IDs, oldest first.
+ * @throws QuorateError `denied`, `server-error`.
+ */
 export async function listSecretIds(session: ClusterSession, at: AuthRoleRef): Promise<readonly ApiKey[]> {
   const accessors = await session.list(listPath('approleSecretAccessors', toPathParameters(at)));
   const keys = await mapConcurrent(accessors, 8, (accessor) => lookUpSecretIdAccessor(session, at, accessor));
   return keys.filter((key) => key !== undefined).sort((one, other) => one.created - other.created);
 }
 
-/** Undefined for one that has ended. @throws QuorateError `denied`, `server-error`. */
+/**
+ * Looks up a secret ID by accessor. Returns undefined if it has expired or was revoked.
+ * @throws QuorateError `denied`, `server-error`.
+ */
 export async function lookUpSecretIdAccessor(
   session: Call,
   at: AuthRoleRef,
@@ -106,7 +112,7 @@ export async function lookUpSecretIdAccessor(
 ): Promise<ApiKey | undefined> {
   const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
-  // A role that is gone answers 404 too, but not with this.
+  // A missing role also gives 404, but without this message.
   if (reply.status === 404 && String(getResponseData(reply)['error']).includes('failed to find accessor'))
     return undefined;
   if (reply.status !== 200) throw refused(path, reply);
@@ -124,7 +130,7 @@ export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Sec
 function readKey(data: ResponseFields): ApiKey {
   const { metadata, cidr_list: networks } = data;
   const about = (metadata ?? {}) as ResponseFields;
-  // Whoever issues keys may write anything there.
+  // Metadata is untrusted: the key's issuer can write anything there.
   const text = (name: string): string | undefined =>
     typeof about[name] === 'string' ? about[name].replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined;
   const time = (value: unknown): number | undefined => {
@@ -149,7 +155,7 @@ function readKey(data: ResponseFields): ApiKey {
   };
 }
 
-/** What a key tells of itself, to whoever may look it up and in audit logs. */
+/** Builds a key's metadata, which is visible in lookups and audit logs. */
 function metadataOf({ holder, replaces }: ApiKeyRequest, id: string, claim: string | undefined): string {
   return JSON.stringify({
     holder,
@@ -167,20 +173,20 @@ const bodyOf = (request: ApiKeyRequest, id: string, claim: string | undefined): 
   ...(request.networks.length === 0 ? {} : { cidr_list: request.networks, token_bound_cidrs: request.networks }),
 });
 
-/** So often a key is asked for whose reply was lost. */
+/** Limits the attempts to issue a key when responses are lost. */
 const MAX_ISSUE_ATTEMPTS = 3;
 
 export interface SecretIdIssueOptions {
-  /** Has the server wrap the key, for so many seconds: the secret is then the wrapping token. */
+  /** Response-wraps the key with this TTL in seconds. The returned secret is then the wrapping token. */
   readonly wrap?: number | undefined;
-  /** Stays in the metadata, so that whoever goes on for somebody who died finds what that one made. */
+  /** Stored in the metadata, so that a job that takes over from a crashed one can find that job's key. */
   readonly claim?: string | undefined;
 }
 
 /**
- * A new key. Its secret is sent in one request and never again, so that nothing can bring back a key that was revoked
- * meanwhile. One whose reply was lost is found by its metadata and revoked, and another is asked for.
- * @throws QuorateError `denied`, `server-error`; `outcome-unknown` when nobody can say whether one was made.
+ * Issues a secret ID. Each secret is sent in one request only, so that a retry cannot restore a revoked key. If the
+ * response is lost, the key is found by its metadata and revoked, and a new one is requested.
+ * @throws QuorateError `denied`, `server-error`; `outcome-unknown` if it is unknown whether a key was issued.
  */
 export async function issueAppRoleSecretId(
   session: ClusterSession,
@@ -188,7 +194,7 @@ export async function issueAppRoleSecretId(
   request: ApiKeyRequest,
   { wrap, claim }: SecretIdIssueOptions = {},
 ): Promise<IssuedApiKey> {
-  // The server chooses what it wraps, and nobody else sees it.
+  // The server generates a wrapped secret ID itself, so that quorate never sees it.
   const command = wrap === undefined ? 'createApproleCustomSecret' : 'getApproleRoleSecret';
   const [method, path] = apiCall(command, toPathParameters(at));
   const ids = new Set<string>();
@@ -205,12 +211,12 @@ export async function issueAppRoleSecretId(
         const key = await lookUpSecretIdAccessor(session, at, accessor);
         if (key === undefined)
           throw new QuorateError('server-response', `cannot read back the secret ID that ${path} issued`);
-        // A request that was given up may have been served late.
+        // An abandoned request may have been processed late.
         await revokeLostSecretIds(session, at, ids, id);
         return { ...key, secret: Secret.fromText(secret) };
       }
       failure = refused(path, reply);
-      // It may have been made although the audit device failed.
+      // After a 5xx, such as an audit device failure, the key may still have been issued.
       if (reply.status < 500) throw failure;
     } catch (error) {
       if (!isNoResponseError(error)) throw error;
@@ -241,8 +247,8 @@ function parseIssuedSecretId(
 }
 
 /**
- * Revokes the keys with these ids, which nobody has, but for `wanted`.
- * @throws QuorateError `outcome-unknown` when they may be there.
+ * Revokes the keys with these IDs, except `wanted`. Their responses were lost, so no client has them.
+ * @throws QuorateError `outcome-unknown` if they may still exist.
  */
 async function revokeLostSecretIds(
   session: ClusterSession,
@@ -262,7 +268,10 @@ async function revokeLostSecretIds(
   }
 }
 
-/** Revokes all keys of a role that are meant. @throws QuorateError as `listSecretIds` and `revokeSecretId`. */
+/**
+ * Revokes all of a role's keys that match `isMeant`.
+ * @throws QuorateError as `listSecretIds` and `revokeSecretId`.
+ */
 export async function revokeMatchingSecretIds(
   session: ClusterSession,
   at: AuthRoleRef,
@@ -272,8 +281,9 @@ export async function revokeMatchingSecretIds(
 }
 
 /**
- * Revokes a key, and sees that the server knows it no more.
- * @returns whether there was one. @throws QuorateError `denied`, `server-error`, `lease-unrevoked` when it lives on.
+ * Revokes a secret ID and verifies that it no longer exists.
+ * @returns whether it existed.
+ * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if it remains valid.
  */
 export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: string): Promise<boolean> {
   if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return false;
@@ -291,8 +301,8 @@ export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: s
 }
 
 /**
- * Seconds that a new key lasts in fact, where that is less than was asked for: servers cut it, without a word, to the
- * longest TTL of the auth mount, which is 32 days unless somebody tuned it (OpenBao 2.7.2, Vault 1.14.0).
+ * Returns a new key's actual TTL in seconds if it is shorter than requested. Servers silently cap it at the auth
+ * mount's maximum TTL, 32 days by default (OpenBao 2.7.2, Vault 1.14.0).
  */
 export function getCappedTtlSeconds({ created, expires }: ApiKey, wanted: number): number | undefined {
   if (expires === undefined || wanted === 0) return undefined;
@@ -300,12 +310,12 @@ export function getCappedTtlSeconds({ created, expires }: ApiKey, wanted: number
   return seconds < wanted - 1 ? seconds : undefined;
 }
 
-/** The keys that end within so many days: for warnings, here and by whoever watches. */
+/** Returns the keys that expire within `days` days. */
 export function filterExpiringApiKeys(keys: readonly ApiKey[], days: number, now = Date.now()): readonly ApiKey[] {
   return keys.filter(({ expires }) => expires !== undefined && expires - now < days * 86_400_000);
 }
 
-/** The keys that were replaced, and whose time beside their successors is over. */
+/** Lists the replaced keys whose overlap period is over. */
 export function listReplacedApiKeysToRevoke(keys: readonly ApiKey[], now = Date.now()): readonly ApiKey[] {
   const over = new Set(
     keys.filter(({ overlapEnds }) => overlapEnds !== undefined && overlapEnds <= now).map(({ replaces }) => replaces),
@@ -313,14 +323,14 @@ export function listReplacedApiKeysToRevoke(keys: readonly ApiKey[], now = Date.
   return keys.filter(({ accessor }) => over.has(accessor));
 }
 
-/** How long a standby may take to follow the leader, and how soon it is asked again, in milliseconds. */
+/** How long a standby may take to catch up with the active node, and how often it is polled. */
 const REPLICATION_TIMEOUT_MS = 10_000;
 const REPLICATION_POLL_INTERVAL_MS = 50;
 
 /**
- * Waits until a new key works at each peer that answers. A standby refuses it until it has followed the leader, a tenth of a
- * second later (OpenBao 2.7.2).
- * @returns the peers that do not know it yet after ten seconds.
+ * Waits until a new key works on every responding peer. A standby rejects the key until it has caught up with the
+ * active node, about 100 ms later (OpenBao 2.7.2).
+ * @returns the peers that still do not know the key after ten seconds.
  */
 export async function awaitSecretIdReplication(
   session: ClusterSession,

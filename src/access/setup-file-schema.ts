@@ -13,7 +13,7 @@ import {
 import { getAuthRolePath, readAuthPemFiles, type PemFileContents } from '../vault/setup/auth-roles.ts';
 import { listEngineMounts, secretsEngineSchemas } from './engines/schema.ts';
 
-/** What stands in quotes in a policy. */
+/** A policy path. */
 const path = v.pipe(
   v.string(),
   v.regex(/^(?!\*)[A-Za-z0-9_+{][A-Za-z0-9_.@:+*/{} -]*$/, 'a path such as kv/data/app/*, without a leading slash'),
@@ -45,16 +45,16 @@ const role = createAuthRoleSchema(
       v.check((paths) => Object.keys(paths).length > 0, 'list at least one path with its capabilities'),
     ),
     'ttl': v.optional(durationSecondsSchema, '15m'),
-    /** In place of the file's. */
+    /** Overrides the file's networks. */
     'network': v.optional(network),
-    /** Of one client address, at one server. */
+    /** Counted per client address and per server. */
     'logins-per-minute': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   },
   '30d',
 );
 export type AuthRoleDefinition = v.InferOutput<typeof role>;
 
-/** What `quorate access setup` makes true on the server. */
+/** Schema of the file that `quorate access setup` applies. */
 export const accessSetupFileSchema = v.pipe(
   v.strictObject({
     'name': resourceNameSchema,
@@ -67,12 +67,12 @@ export const accessSetupFileSchema = v.pipe(
         'two roles on the same mount have different auth methods or issuers',
       ),
     ),
-    /** Writes there must say which version they replace. */
+    /** KV stores and policies whose writes must name the version that they replace. */
     'check-and-set': v.optional(
       v.strictObject({ stores: v.optional(v.array(resourceNameSchema), []), policies: v.optional(v.boolean(), false) }),
       {},
     ),
-    /** Has audit logs show the header that all writes of quorate carry. */
+    /** Makes audit logs show the idempotency header that quorate sends with every write. */
     'audit-idempotency-key': v.optional(v.boolean(), false),
     ...secretsEngineSchemas,
   }),
@@ -99,7 +99,7 @@ export interface LoadedAccessSetupFile {
 }
 
 /**
- * Relative paths in it start from its own folder.
+ * Loads a setup file. Relative paths in it are resolved against its folder.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
 export async function loadAccessSetupFile(file: string): Promise<LoadedAccessSetupFile> {
@@ -107,6 +107,6 @@ export async function loadAccessSetupFile(file: string): Promise<LoadedAccessSet
   return { file: resolve(file), setup, files: await readAuthPemFiles(resolve(file), setup.roles) };
 }
 
-/** By path, what a role's login is. */
+/** Returns the API paths of the file's auth roles. */
 export const listAuthRolePaths = ({ roles }: AccessSetupFile): ReadonlySet<string> =>
   new Set(roles.map(getAuthRolePath));

@@ -16,8 +16,8 @@ const policiesOf = (login: ResponseFields): readonly string[] =>
   Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
 
 /**
- * A setup file may name a role that is there already, for somebody else's jobs, and would give them other rights, or let
- * them in from other networks.
+ * Rejects changes to existing roles, engines and JWT settings that were not created from this file. Other jobs may use
+ * them, and would get different capabilities or networks.
  * @throws QuorateError `preflight-failed`; as a request does.
  */
 export async function assertNoUnmanagedRoleChanges(
@@ -60,8 +60,8 @@ export async function assertNoUnmanagedRoleChanges(
 }
 
 /**
- * What an earlier version of the file made, known by its policies. Logins come first, so that nobody is left with a login
- * and the policy that the next file gives its name to.
+ * Finds resources created by an earlier version of the file, identified by their policies. Auth roles come first, so
+ * that none is left referring to a policy name that a later file reuses.
  * @throws QuorateError `denied`, `server-error`, and as a request does.
  */
 export async function findObsoleteAuthRolesAndPolicies(

@@ -58,7 +58,8 @@ export async function findStaleResourcesIfPermitted<T>(
 /**
  * Shows how the targets differ from a reviewed file and, after one confirmation, changes them to match it.
  * @returns the exit status: 5 if a check found a difference, or if manual steps are still needed.
- * @throws QuorateError as `agree`, `deleteStaleResources`, `applyResourceChanges`, `prepare` and `finish`.
+ * @throws QuorateError as `requireConfirmation`, `deleteStaleResources`, `applyResourceChanges`, `prepare` and
+ * `finish`.
  */
 export async function applyVaultSetupFile(context: CommandContext, run: SetupRun): Promise<number> {
   const { output } = context;

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import type { ClusterSelection } from './connect-cluster.ts';
 
-/** The options by which a command learns which servers are meant. */
+/** Options that select the servers for a command. */
 export const clusterOptions = {
   cluster: { value: 'NAME', description: 'cluster to use, if quorate.yaml defines several' },
   peer: { value: 'NAME', repeat: true, description: 'use only this peer (repeatable)' },
@@ -10,12 +10,12 @@ export const clusterOptions = {
   pin: { value: 'SHA256', description: "with --address: SHA-256 fingerprint of the server's certificate" },
 } as const;
 
-/** For commands that can work in a namespace. Without the option the environment's counts, as with `bao`. */
+/** Option for commands that can work in a namespace. As with `bao`, it defaults to the environment's namespace. */
 export const namespaceOption = {
   namespace: { value: 'PATH', description: 'full path of a namespace that has its own seal (OpenBao)' },
 } as const;
 
-/** For commands that log in. */
+/** Option for commands that log in. */
 export const loginOption = {
   login: {
     value: 'METHOD,...',
@@ -23,7 +23,7 @@ export const loginOption = {
   },
 } as const;
 
-/** The part of a command's values that chooses servers: empty where none of them does. */
+/** Picks the options that select servers. The result is empty if none is set. */
 export function pickClusterOptions(values: ClusterSelection): ClusterSelection {
   const { cluster, peer, address, ca, pin, namespace, login } = values;
   return omitUndefined({ cluster, peer, address, ca, pin, namespace, login });

@@ -19,7 +19,7 @@ import type { NamespacePeers } from '../vault/cluster/sealable-namespace.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { ConnectedCluster, ClusterSelection } from './connect-cluster.ts';
 
-/** The world outside, as `main` was given it. */
+/** The process's environment, streams and signals, as passed to `main`. */
 export interface ProcessIo {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
@@ -28,27 +28,33 @@ export interface ProcessIo {
   readonly stderr: NodeJS.WriteStream;
   /** Aborted by the first SIGINT, SIGTERM or SIGHUP. */
   readonly signal: AbortSignal;
-  /** Takes all signals for a command that runs a program, until what it returns is called. */
+  /** Intercepts signals for a command that runs a program, until the returned function is called. */
   readonly takeSignals?: SignalInterceptor;
 }
 
 interface LoginOptions extends Pick<LoginEnvironment, 'refusals'> {
-  /** Saves a request: a token that is at hand is not looked up first (see `LoginEnvironment` in vault/login). */
+  /** Saves a request by not looking up an existing token first (see `LoginEnvironment`). */
   readonly unchecked?: boolean;
-  /** A token that quorate made is not revoked when the command ends: something hangs on it that outlives the command. */
+  /**
+   * Keeps a token that quorate obtained when the command ends, because something that depends on it outlives the
+   * command.
+   */
   readonly lasting?: boolean;
-  /** Cancels the login, in place of the command's own signal. */
+  /** Cancels the login, instead of the command's signal. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The administrator's login for as long as a command runs. */
+/** The administrator's login for the duration of a command. */
 export interface CeremonyAdminSession {
   readonly login: (peer: Peer) => Promise<LoginResult>;
-  /** Revokes it. @returns what names the tokens that may live on. */
+  /**
+   * Revokes the token.
+   * @returns identifiers of the tokens that may still be valid.
+   */
   readonly end: () => Promise<readonly string[]>;
 }
 
-/** What a command runs with. Everything that touches the world outside comes from here. */
+/** A command's access to its environment: I/O, configuration, clusters and external programs. */
 export interface CommandContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
@@ -57,27 +63,31 @@ export interface CommandContext {
   readonly prompts: Prompts;
   readonly signal: AbortSignal;
   readonly takeSignals: SignalInterceptor;
-  /** `quorate.yaml`, read once; undefined where there is none. @throws as `findConfig`. */
+  /**
+   * Reads `quorate.yaml` once. Returns undefined if there is none.
+   * @throws as `findConfig`.
+   */
   config(): Promise<Config | undefined>;
-  /** For who writes `quorate.yaml`: `config` reads it anew afterwards. */
+  /** Returns a draft for commands that write `quorate.yaml`. The next call of `config` reads the file again. */
   unwritten(): Promise<ConfigDraft>;
   /**
-   * The cluster that the options name, else that of `quorate.yaml`, else the server of BAO_ADDR or VAULT_ADDR; says which
-   * where these differ. Sends nothing yet. @throws QuorateError `cluster-unknown`, `environment-hostile`, `usage`.
+   * Resolves the cluster from the options, else from `quorate.yaml`, else from BAO_ADDR or VAULT_ADDR, and prints the
+   * choice if the last two differ. Sends no request.
+   * @throws QuorateError `cluster-unknown`, `environment-hostile`, `usage`.
    */
   cluster(choice: ClusterSelection): Promise<ConnectedCluster>;
-  /** The limits that `quorate.yaml` sets, or the default ones. */
+  /** Returns the ceremony limits from `quorate.yaml`, or the defaults. */
   policy(): Promise<CeremonyPolicy>;
-  /** The peers of a cluster that another config file describes, and nothing but that file. */
+  /** Returns the peers of a cluster in another config file, ignoring the environment. */
   peersOf(configFile: string, cluster: string): Promise<readonly Peer[]>;
   /**
-   * Logs in on a peer (default: with a token from the environment, the helper or the token file). A token that is made
-   * by this is revoked when the command ends.
+   * Logs in to a peer, by default with a token from the environment, the token helper or the token file. A token
+   * created by the login is revoked when the command ends.
    */
   login(peer: Peer, auth?: AuthSettings, options?: LoginOptions): Promise<LoginResult>;
   /**
-   * Logs in to a cluster by `logInAt`, at the peer that leads; the session goes where the leadership goes.
-   * @throws QuorateError as `logInAt`; the last peer's fault when none answers.
+   * Logs in to a cluster's active node with `logInAt`. The session follows leader changes.
+   * @throws QuorateError as `logInAt`; the last peer's error if no peer responds.
    */
   atLeader(
     peers: readonly Peer[],
@@ -85,28 +95,31 @@ export interface CommandContext {
     signal?: AbortSignal,
   ): Promise<ClusterLoginResult>;
   /**
-   * The cluster's peers, and logins on them, in the root or in a namespace with a seal of its own: see `scopePeersToNamespace`.
-   * `logInToCluster` logs in on the servers themselves.
+   * Returns the cluster's peers and logins, scoped to the root or a sealable namespace: see `scopePeersToNamespace`.
+   * `logIn` logs in to the servers themselves.
    */
   enter(cluster: ConnectedCluster, logIn: CeremonyAdminSession['login'], namespace?: string): Promise<NamespacePeers>;
-  /** A login on the peers of a cluster that is made once, and revoked by `end` where quorate itself logged in for it. */
+  /** Returns a cached login for a cluster's peers. `end` revokes the token if quorate itself created it. */
   heldLogin(cluster: ConnectedCluster): CeremonyAdminSession;
   /**
-   * The environment of a program of the user's: this one's, without what quorate logs in with (unless `keepToken`): see
-   * `buildProgramEnvironment`.
+   * Returns the environment for a user's program: this process's, without quorate's credentials unless `keepToken` is
+   * set. See `buildProgramEnvironment`.
    */
   programEnvironment(keepToken?: boolean): Promise<Record<string, string>>;
-  /** Runs a program of the user's, with this one's standard streams. @throws QuorateError `program-missing` (126, 127). */
+  /**
+   * Starts a user's program with this process's standard streams.
+   * @throws QuorateError `program-missing` (126, 127).
+   */
   startJob(request: ChildJobOptions): Promise<ChildJob>;
-  /** gpg, ssh-keygen and what runs them, loaded at the first call. */
+  /** Loads the wrappers of gpg and ssh-keygen, and the subprocess runner, on first use. */
   programs(): Promise<ExternalPrograms>;
-  /** OpenPGP with keys in files, loaded at the first call. */
+  /** Loads the OpenPGP implementation for key files on first use. */
   openpgp(): Promise<OpenPgp>;
-  /** Standard output, or another open descriptor, for a secret: never a terminal, but where somebody asked for that. */
+  /** Opens standard output or another descriptor for writing a secret. Rejects a terminal unless `terminal` is set. */
   secretOutput(descriptor?: number, options?: { readonly terminal?: boolean }): Promise<SecretOutput>;
-  /** Has something done when the command has ended, whatever has come of it. */
+  /** Registers cleanup that runs when the command ends, whether or not it succeeded. */
   atEnd(work: () => void): void;
-  /** Revokes the tokens that `login` made; then ends idle connections, and does what `atEnd` was given. */
+  /** Revokes the tokens that `login` created, closes idle connections and runs the `atEnd` callbacks. */
   close(): Promise<void>;
 }
 
@@ -134,10 +147,10 @@ export async function createContext(
   const clusters: (readonly Peer[])[] = [];
   const logins: { readonly login: LoginResult; readonly peers: readonly Peer[] }[] = [];
   const unwrapped = new Map<string, Secret>();
-  /** The variables that held what somebody was logged in with. */
+  /** Environment variables that held login credentials. */
   const spent = new Set<string>();
   let prompts: Prompts | undefined;
-  /** Whether it was said which of two servers is meant. */
+  /** Whether the choice between `quorate.yaml` and the environment's server has been printed. */
   let isSaid = false;
   let config: Promise<Config | undefined> | undefined;
   const logIn = async (
@@ -155,7 +168,7 @@ export async function createContext(
         instead: 'password-file in quorate.yaml',
       });
     };
-    // Whoever logs in after an interruption clears away what was begun.
+    // A login after an interruption is for cleanup, so it ignores the aborted signal.
     const heard = cancel ?? (signal.aborted ? new AbortController().signal : signal);
     const home = env['HOME'] ?? homedir();
     for (;;) {
@@ -181,7 +194,7 @@ export async function createContext(
     get stdin() {
       return streams.stdin;
     },
-    // Looking at standard input opens it, which costs time that most commands need not spend.
+    // Accessing standard input opens it, which costs time that most commands can save.
     get prompts() {
       return (prompts ??= createPrompts(streams));
     },
@@ -201,7 +214,7 @@ export async function createContext(
       const cluster = keep(await connectCluster(choice, await context.config(), env, cwd, signal));
       if (cluster.passedOver !== undefined && !isSaid) {
         isSaid = true;
-        output.say(`using  ${cluster.name} from quorate.yaml, not the server of ${cluster.passedOver}`);
+        output.say(`using  ${cluster.name} from quorate.yaml; ignoring ${cluster.passedOver}`);
       }
       return cluster;
     },
@@ -218,7 +231,7 @@ export async function createContext(
       const made = await logIn(peer, auth, options);
       // A batch token, which has no accessor, cannot be revoked: it is short-lived instead.
       if (made.own && options.lasting !== true && made.accessor !== undefined) {
-        // Never a token to the peers of another cluster.
+        // Never send a token to another cluster's peers.
         const peers = clusters.find((one) => one.includes(peer)) ?? [peer];
         logins.push({ login: { ...made, session: made.session.at(peer) }, peers });
       }
@@ -234,7 +247,7 @@ export async function createContext(
     },
     heldLogin: ({ peers, auth }) => {
       const make = (peer: Peer): Promise<LoginResult> => logIn(peer, auth);
-      // A token that somebody else made is theirs to revoke.
+      // A token that quorate did not create is not quorate's to revoke.
       if (auth.method === 'token' || auth.method === 'token-file') {
         return { login: make, end: () => Promise.resolve([]) };
       }
@@ -293,7 +306,7 @@ export function warnAboutMisnamedConfig(folder: string, output: CommandOutput): 
 }
 
 async function readConfig(cwd: string, named: string | undefined, output: CommandOutput): Promise<Config | undefined> {
-  // Without a file there is nothing to check, and the checker need not be loaded.
+  // Without a file, the validator need not be loaded.
   if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
     warnAboutMisnamedConfig(cwd, output);
     return undefined;

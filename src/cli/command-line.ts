@@ -11,11 +11,11 @@ import type { OutputFormat } from './terminal/terminal.ts';
 import { resetVaultOrBaoDetection } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
-/** `-help` is how the servers' own CLIs are asked. */
+/** `-help` is the form that the `bao` and `vault` CLIs use. */
 const HELP_FLAGS = new Set(['--help', '-h', '-help']);
 
 /**
- * Has commander find the verb in `argv` and read its options, and runs it. Only that verb is loaded.
+ * Parses `argv` with commander and runs the command. Only that command's module is loaded.
  * @throws QuorateError `usage`; whatever the command throws.
  */
 export async function runCommandLine(
@@ -26,7 +26,7 @@ export async function runCommandLine(
   resetVaultOrBaoDetection(streams.env);
   const end = argv.indexOf('--');
   const own = end === -1 ? argv : argv.slice(0, end);
-  // What follows -- is another program, with its arguments.
+  // The words after -- are another program and its arguments.
   const others = end === -1 ? [] : argv.slice(end);
   const asksForHelp = own[0] === 'help' || own.some((word) => HELP_FLAGS.has(word));
   const words = asksForHelp
@@ -71,7 +71,7 @@ export async function runCommandLine(
     if (!progress.isParsed) warnOfSecrets(failure === undefined ? argv : own);
     if (error instanceof CommanderError) {
       if (error.exitCode === 0) return EXIT.done;
-      // The names that may follow, in place of an error.
+      // commander has printed the available subcommands instead of an error.
       if (error.code === 'commander.help') return asksForHelp ? EXIT.done : EXIT.usage;
     }
     const forgotten = end === -1 && failure !== undefined;
@@ -84,7 +84,7 @@ export async function runCommandLine(
 async function run(command: Command, given: ParsedArguments, streams: ProcessIo): Promise<number> {
   const { format: asked, config, ...others } = given.values as { format?: string; config?: string };
   const known = COMMON_OPTIONS.format.choices.find((one) => one === asked);
-  // A command with formats of its own prints those itself.
+  // A command with its own formats prints them itself.
   const own = asked === undefined || known !== undefined ? others : { ...others, format: asked };
   const format = known ?? (asked === undefined ? defaultFormat(streams) : 'table');
   const context = await createContext(streams, { format, ...omitUndefined({ config }) });
@@ -95,13 +95,16 @@ async function run(command: Command, given: ParsedArguments, streams: ProcessIo)
   }
 }
 
-/** `BAO_FORMAT` and `VAULT_FORMAT` as the servers' own CLIs take them, where they name a format of ours. */
+/** Returns the format from `BAO_FORMAT` or `VAULT_FORMAT` if quorate supports it, otherwise `table`. */
 function defaultFormat({ env }: ProcessIo): OutputFormat {
   const named = env['BAO_FORMAT'] ?? env['VAULT_FORMAT'];
   return COMMON_OPTIONS.format.choices.find((format) => format === named) ?? 'table';
 }
 
-/** commander reads `-address=x` as `-a ddress=x`: the single-dash long flags of `bao` and `vault` are refused. */
+/**
+ * Returns an error for a single-dash long flag in the style of `bao` and `vault`. commander would read `-address=x` as
+ * `-a ddress=x`.
+ */
 function findSingleDashError(words: readonly string[]): QuorateError | undefined {
   const flag = words.map((word) => /^-([a-z][a-z-]+)(=.*)?$/.exec(word)?.[1]).find((name) => name !== undefined);
   if (flag === undefined) return undefined;
@@ -111,13 +114,13 @@ function findSingleDashError(words: readonly string[]): QuorateError | undefined
 interface UnparsedCommandLine {
   readonly table: Readonly<Record<string, CommandTableEntry>>;
   readonly words: readonly string[];
-  /** The names that commander found. */
+  /** The command names that commander recognised. */
   readonly path: readonly string[];
-  /** Whether there is no -- in front of another program, whose options are then taken for ours. */
+  /** Whether the -- before another program is missing, so that its options were parsed as quorate's. */
   readonly forgotten: boolean;
 }
 
-/** What is wrong with words that commander cannot read. */
+/** Converts a commander error to a usage error with suggestions. */
 async function usageError(
   error: CommanderError,
   { table, words, path, forgotten }: UnparsedCommandLine,
@@ -128,7 +131,7 @@ async function usageError(
       : (await import('./command-line/vault-command-hints.ts')).suggestEquivalentOfVaultCommand(words);
   const better = foreign ?? findSingleDashError(words);
   if (better !== undefined) return better;
-  // Commander's guess at what was meant. Names of ours alone stand in it.
+  // commander's suggestion is safe to print: it contains only quorate's own names.
   const similar = /Did you mean [^?\n]+\?/.exec(error.message)?.[0];
   const [, kind, unknown = ''] = /^error: unknown (command|option) '([^']*)'/.exec(error.message) ?? [];
   const nested = kind === 'command' && path.length === 0 ? suggestNestedCommands(table, unknown) : undefined;
@@ -138,7 +141,7 @@ async function usageError(
   return new QuorateError('usage', plainMessage(error), { hint: guess === undefined ? help : `${guess} ${help}` });
 }
 
-/** commander quotes what it was given, which may be a secret in the wrong place: only plain words are repeated. */
+/** Returns commander's message with only plain words quoted, because the input may be a misplaced secret. */
 function plainMessage(error: CommanderError): string {
   return error.message
     .replace(/^error: /, '')

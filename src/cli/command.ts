@@ -7,12 +7,12 @@ export interface OptionSpec {
   /** May be given several times. */
   readonly repeat?: true;
   readonly choices?: readonly string[];
-  /** Its name in earlier versions, which still works. */
+  /** The option's name in earlier versions, which still works. */
   readonly formerly?: string;
   readonly description: string;
 }
 
-/** The options of every command, which the cli reads itself. */
+/** Options that every command accepts. The CLI handles them itself. */
 export const COMMON_OPTIONS = {
   format: { value: 'FORMAT', choices: ['table', 'json', 'yaml'], description: 'output format' },
   config: { value: 'FILE', description: 'configuration file (default: quorate.yaml)' },
@@ -39,15 +39,16 @@ export type OptionValues<S extends Readonly<Record<string, OptionSpec>>> = {
       : boolean;
 };
 
-/** One verb of the command line. */
+/** A CLI command. */
 export interface Command<S extends Readonly<Record<string, OptionSpec>> = Readonly<Record<string, OptionSpec>>> {
   readonly arguments?: readonly ArgumentSpec[];
-  /** By long name without dashes, such as `insecure-plain-shares`. */
+  /** Options by long name without dashes, such as `insecure-plain-shares`. */
   readonly options: S;
   readonly examples: readonly Example[];
   /**
-   * The exit status, 0 when nothing is returned: quorate's own, or that of a program which it ran. Throws QuorateError for
-   * what failed. A command that has a `format` option of its own is given its value where that is no format of `CommandOutput`.
+   * Runs the command and returns its exit status, or that of a program it ran; undefined means 0. Throws QuorateError
+   * on failure. A command with its own `format` option receives the value only if `CommandOutput` does not know that
+   * format.
    */
   run(context: CommandContext, values: OptionValues<S>, args: readonly string[]): Promise<number | undefined>;
 }
@@ -57,21 +58,21 @@ export function defineCommand<const S extends Readonly<Record<string, OptionSpec
   return command;
 }
 
-/** What a verb is given. */
+/** A command's parsed arguments and options. */
 export interface ParsedArguments {
   readonly args: readonly string[];
-  /** By long name without dashes: a text, a list of texts for an option that repeats, or true for a switch. */
+  /** Option values by long name without dashes: a string, a list for a repeatable option, or true for a switch. */
   readonly values: Readonly<Record<string, unknown>>;
 }
 
-/** One name on the command line: a verb with a body that is loaded when chosen, or a group of verbs. */
+/** A name on the command line: a lazily loaded command, or a group of commands. */
 export interface CommandTableEntry {
   readonly summary: string;
-  /** The heading under which help lists it; entries of one group stand together. */
+  /** The heading under which help lists the entry. Entries of one group are adjacent. */
   readonly group?: string;
   readonly load?: () => Promise<{ readonly command: Command }>;
   readonly commands?: Readonly<Record<string, CommandTableEntry>>;
-  /** The status of every failure of quorate itself, for a verb that else exits with the status of a program it ran. */
+  /** Exit status for all of quorate's own failures, in a command that otherwise exits with a program's status. */
   readonly failure?: number;
 }
 

@@ -2,14 +2,14 @@ import type { CommandContext } from './command-context.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { ResourceChange } from '../vault/setup/diff.ts';
 
-/** A change as people read it: what it is about, and every line that goes or comes. */
+/** Renders a change as its path followed by the added and removed lines. */
 export function renderChange({ output }: CommandContext, { resource, state, lines }: ResourceChange): string[] {
   const { paint } = output;
   const colour = (line: string): string => (line.startsWith('+') ? paint.good(line) : paint.bad(line));
   return [paint.strong(`${resource.path} (${state})`), ...lines.map((line) => `  ${colour(line)}`)];
 }
 
-/** How a setup ended, in one line. */
+/** Summarises the result of a setup in one line. */
 export function summariseChanges(
   { output }: CommandContext,
   { differing, all, applied }: { readonly differing: number; readonly all: number; readonly applied: boolean },
@@ -20,7 +20,7 @@ export function summariseChanges(
   return applied ? paint.good(`Changed and verified ${count} resources.`) : paint.bad(`${count} resources differ.`);
 }
 
-/** @throws QuorateError `cancelled` when the answer is no, `terminal-needed` where nobody can be asked. */
+/** @throws QuorateError `cancelled` if the answer is no, `terminal-needed` if there is no terminal to ask on. */
 export async function requireConfirmation(
   context: CommandContext,
   yes: boolean,

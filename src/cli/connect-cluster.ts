@@ -17,7 +17,7 @@ import type { PeerSettings, PodSettings } from '../vault/cluster/peer-settings.t
 import type { Peer } from '../vault/cluster/peer.ts';
 import { getVaultEnvVariableName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 
-/** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
+/** Limits used without a `quorate.yaml`. They equal the defaults of its schema, which a test verifies. */
 export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {
   'smallest-threshold': 2,
   'largest-clock-skew-seconds': 5,
@@ -25,23 +25,23 @@ export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {
   'longest-wait-minutes': 240,
 };
 
-/** A part of a namespace's name, and what a share looks like. */
+/** Patterns for a namespace path segment and for a share. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const SHARE = /^[A-Za-z0-9]{32,}$/;
 const isSecretLike = (word: string): boolean => isTokenLike(word) || SHARE.test(word);
 
-/** What of a `quorate.yaml` a connection needs. */
+/** The parts of `quorate.yaml` that a connection needs. */
 type ClusterList = Pick<Config, 'clusters' | 'policy' | 'file'>;
 
-/** What a cluster is called that no config describes. */
+/** Name of a cluster that is not in any config file. */
 const ADHOC_CLUSTER_NAME = 'server';
 
 /**
- * Resolves what a command's options name: an address of its own, or a cluster of the config, which is the only one or the
- * one that the environment's server belongs to; without a config the environment's server. Also the namespace that they,
- * else the environment, mean; and how to log in there.
- * @throws QuorateError `cluster-unknown`, `usage` (both an address and a cluster), `environment-hostile`; for a
- *   cluster in Kubernetes as `discoverPods`.
+ * Resolves a command's options to a cluster: an explicit address, or a configured cluster, which defaults to the only
+ * one or the one containing the environment's server. Without a config, uses the environment's server. Also resolves
+ * the auth method, and the namespace from the options or else the environment.
+ * @throws QuorateError `cluster-unknown`, `usage` (both an address and a cluster), `environment-hostile`; for a cluster
+ * in Kubernetes as `discoverPods`.
  */
 export async function connectCluster(
   choice: ClusterSelection,
@@ -56,7 +56,7 @@ export async function connectCluster(
       : (await import('../config/auth-methods.ts')).parseLoginOption(choice.login, cwd);
   const cluster = await chosenCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
   const namespace = (choice.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
-  // It goes into titles and records: nothing that was given in the wrong place may get there.
+  // The namespace appears in titles and records, so reject a misplaced secret.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
     throw new QuorateError('usage', 'invalid namespace name', {
       hint: 'Use the full path, such as team/a, with only letters, digits, dots and dashes.',
@@ -87,7 +87,7 @@ async function chosenCluster(
     return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers };
   }
   const surrounding = readAddressVariable(env);
-  // Records of ceremonies on a server that no config describes have its name.
+  // Records of ceremonies on an unconfigured server carry the ad hoc cluster name.
   const isDescribed =
     choice.cluster !== ADHOC_CLUSTER_NAME ||
     config?.clusters[ADHOC_CLUSTER_NAME] !== undefined ||
@@ -137,7 +137,10 @@ export function findClustersByPeerAddresses(
     .map(([name]) => name);
 }
 
-/** How to reach a server that no config describes. @throws QuorateError `usage`, `environment-hostile`. */
+/**
+ * Returns the connection settings for an unconfigured server.
+ * @throws QuorateError `usage`, `environment-hostile`.
+ */
 export function resolveServerSettings(
   address: string,
   choice: ClusterSelection,
@@ -145,7 +148,7 @@ export function resolveServerSettings(
   cwd: string,
 ): PeerSettings {
   if (address === '') throw new QuorateError('usage', '--address is empty');
-  // It goes onto the screen as the server's name.
+  // The address is printed as the server's name.
   if (isSecretLike(address)) {
     throw new QuorateError('usage', 'invalid server address: the value looks like a secret, and is not shown', {
       hint: "Use a URL such as https://vault.example:8200. If the value is a token or a share, treat it as compromised: it is in your shell's history.",
@@ -167,7 +170,7 @@ function pickHomeNamespace({ homeNamespace }: ClusterSelection): Pick<PeerSettin
   return omitUndefined({ namespace: homeNamespace });
 }
 
-/** A login by certificate is good only with connections that show it, renewals too. */
+/** A token from a cert login works only on connections that present the certificate, including for renewals. */
 function pickClientCertificate(auth: AuthSettings): Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
   if (auth.method !== 'cert' || auth.certificate === undefined || auth.key === undefined) return {};
   return { clientCertificate: auth.certificate, clientKey: auth.key };
@@ -183,8 +186,8 @@ function choosePeers(peers: readonly PeerConfig[], names: readonly string[] | un
 }
 
 /**
- * A peer as `quorate.yaml` describes it. What that leaves open the environment says, where it names a peer of the same
- * cluster: `surrounding`.
+ * Returns a peer's settings from `quorate.yaml`. The environment fills in missing settings if its address,
+ * `surrounding`, is a peer of the same cluster.
  */
 function resolvePeerSettings(
   peer: PeerConfig & { readonly pod?: PodSettings },
@@ -220,31 +223,31 @@ export interface ConnectedCluster {
   readonly name: string;
   readonly peers: readonly Peer[];
   readonly policy: CeremonyPolicy;
-  /** How to log in there. */
+  /** The auth method for this cluster. */
   readonly auth: AuthSettings;
-  /** The namespace that the options, else the environment, name. */
+  /** The namespace from the options, or else from the environment. */
   readonly namespace?: string;
   /** Its entry in `quorate.yaml`. For a cluster in Kubernetes, `peers` lists the pods. */
   readonly config?: ClusterConfig;
-  /** The variable that names another server, which `quorate.yaml` wins over. */
+  /** The address variable that names another server and was ignored in favour of `quorate.yaml`. */
   readonly passedOver?: string;
 }
 
-/** Which cluster, and which peers of it, the options of a command name. */
+/** The cluster and peers that a command's options select. */
 export interface ClusterSelection {
   readonly cluster?: string;
   readonly peer?: readonly string[];
-  /** A single server that no config describes, or the peers of one cluster. */
+  /** The address of an unconfigured server, or the addresses of one cluster's peers. */
   readonly address?: string | readonly string[];
   readonly ca?: string;
   readonly pin?: string;
-  /** A namespace with a seal of its own, from the root on. */
+  /** Full path of a sealable namespace. */
   readonly namespace?: string;
-  /** Where logins are made and paths start, in place of what `quorate.yaml` or the environment says. */
+  /** The namespace for logins and relative paths. Overrides `quorate.yaml` and the environment. */
   readonly homeNamespace?: string;
-  /** Connects to a described cluster without its forward proxy. */
+  /** Connects to a configured cluster without its forward proxy. */
   readonly isDirect?: boolean;
-  /** How to log in, in place of what `quorate.yaml` says of the cluster: as `parseLoginOption` reads it, or read already. */
+  /** Overrides the cluster's auth method: `login` as text for `parseLoginOption`, `auth` already parsed. */
   readonly login?: string;
   readonly auth?: AuthSettings;
 }

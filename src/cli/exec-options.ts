@@ -3,7 +3,7 @@ export const childProgramOptions = {
   'drain': {
     value: 'TIME',
     description:
-      'time before credentials expire at which to stop the program (default: 1/4 of the TTL, at most 30s) or replace them (default: 2/5)',
+      'safety margin before credentials expire, for stopping the program (default: 1/4 of the TTL, at most 30s) or for replacing the credentials (default: 2/5 of the TTL)',
   },
   'watch-interval': {
     value: 'TIME',

@@ -1,6 +1,9 @@
 import { QuorateError } from '../core/errors.ts';
 
-/** What an option that counts something was given. @throws QuorateError `usage`: none was, or it is below `least`. */
+/**
+ * Parses an integer option.
+ * @throws QuorateError `usage` if it is missing, malformed or below `least`.
+ */
 export function parseIntegerOption(text: string | undefined, option: string, least = 1): number {
   const number = Number(text);
   if (text !== undefined && /^\d{1,10}$/.test(text) && number >= least) return number;

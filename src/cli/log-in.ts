@@ -5,16 +5,16 @@ import type { ClusterLoginResult } from '../vault/auth/login-request.ts';
 import type { ClusterSelection } from './connect-cluster.ts';
 
 interface LogInOptions {
-  /** As `DatabaseTimeouts` of the context. */
+  /** See `LoginOptions` of the command context. */
   readonly unchecked: boolean;
   readonly lasting?: boolean;
-  /** In place of what the choice or `quorate.yaml` says. */
+  /** Overrides the auth method of the selection and of `quorate.yaml`. */
   readonly auth?: AuthSettings;
 }
 
 /**
- * Logs in to the cluster that is chosen, at the peer that leads. The session is closed when the command has ended.
- * @throws QuorateError as `Context.cluster`, `Context.login` and `Context.atLeader`.
+ * Logs in to the selected cluster's active node. The session is closed when the command ends.
+ * @throws QuorateError as `CommandContext.cluster`, `CommandContext.login` and `CommandContext.atLeader`.
  */
 export async function logInToCluster(
   context: CommandContext,

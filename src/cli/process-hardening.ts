@@ -1,9 +1,9 @@
 import { excludeMemoryFromCoreDumps } from '../core/platform/memory.ts';
 
-/** The parts of `process` that are looked at and changed. */
+/** The parts of `process` that hardening reads or changes. */
 type Guarded = Pick<NodeJS.Process, 'execArgv' | 'env' | 'on' | 'off' | 'exit'>;
 
-/** Signals that a program which quorate runs may be sent, by way of quorate. */
+/** Signals that quorate forwards to a program that it runs. */
 const FORWARDED_SIGNALS = [
   'SIGINT',
   'SIGTERM',
@@ -15,31 +15,33 @@ const FORWARDED_SIGNALS = [
   'SIGALRM',
 ] as const;
 
-/** Takes all signals that can be taken for `handler`, until what it returns is called. */
+/** Sends all forwarded signals to `handler` until the returned function is called. */
 export type SignalInterceptor = (handler: (signal: NodeJS.Signals) => void) => () => void;
 
-/** Flags that let another process look in, or write the heap to disk. */
+/** Flags that let another process inspect this one, or write the heap to disk. */
 const UNSAFE_NODE_FLAGS =
   /^--(inspect|abort-on-uncaught-exception|heapsnapshot|heap-prof|cpu-prof|report-|trace-|require|import|loader)/;
 
-/** All that NODE_OPTIONS may hold: sizes, more trusted certificates, and warnings. Whatever is not known is refused. */
+/** Allowlist for NODE_OPTIONS, such as heap sizes, trusted CAs and warnings. Unknown options are rejected. */
 const SAFE_NODE_OPTIONS =
   /^--(max[-_](old|semi)[-_]space[-_]size=\d+|no-warnings|no-deprecation|disable-warning=\w+|use-(openssl|system|bundled)-ca|enable-source-maps|dns-result-order=\w+)$/;
 
 /**
- * Closes what Node leaves open to others of the same user, as far as a program can do that from inside: no inspector
- * on SIGUSR1, no core dump of shared memory, no report files. The launcher clears hostile variables; without it they
- * are refused here.
- * @returns the signal that the first SIGINT, SIGTERM, SIGQUIT or SIGHUP aborts (a second one, but for SIGHUP, ends the
- *   process at once), and, where Node was started so that secrets could be read, why nothing is done.
+ * Protects the process from other processes of the same user, as far as is possible from inside: no inspector on
+ * SIGUSR1, no core dump of shared memory, no report files. The launcher clears unsafe variables; without the launcher
+ * they are rejected here.
+ * @returns the signal that the first SIGINT, SIGTERM, SIGQUIT or SIGHUP aborts (a second one, except SIGHUP, exits
+ * immediately), and the reason for refusing to run if Node's settings could expose secrets.
  */
 export function hardenProcess(guarded: Guarded): {
   readonly signal: AbortSignal;
   readonly refusal: string | undefined;
-  /** For a command that runs a program: nothing is aborted, and this process does not end, while signals are taken. */
+  /**
+   * For commands that run a program. While signals are intercepted, they neither abort `signal` nor end this process.
+   */
   readonly takeSignals: SignalInterceptor;
 } {
-  // Node opens its inspector on SIGUSR1 unless somebody listens (observed on Node 20 to 24).
+  // Node opens its inspector on SIGUSR1 unless there is a listener (observed on Node 20 to 24).
   guarded.on('SIGUSR1', () => undefined);
   excludeMemoryFromCoreDumps();
   const controller = new AbortController();
@@ -47,7 +49,7 @@ export function hardenProcess(guarded: Guarded): {
     if (controller.signal.aborted) guarded.exit(130);
     controller.abort();
   };
-  // A terminal that closes says so through the shell and through the kernel: the second time is nobody's impatience.
+  // A closing terminal sends SIGHUP twice, through the shell and the kernel, so the second must not force an exit.
   const hangUp = (): void => {
     controller.abort();
   };
@@ -62,7 +64,7 @@ export function hardenProcess(guarded: Guarded): {
   };
   listen();
   const takeSignals: SignalInterceptor = (handler) => {
-    // Somebody always listens: with the last listener Node drops a signal that came while it was busy, as when it starts.
+    // Add before removing: without a listener, Node drops a signal that arrived while it was busy, such as at startup.
     for (const name of FORWARDED_SIGNALS) guarded.on(name, handler);
     for (const [name, handler] of own) guarded.off(name, handler);
     return () => {
@@ -73,7 +75,7 @@ export function hardenProcess(guarded: Guarded): {
   return { signal: controller.signal, refusal: findUnsafeNodeSetting(guarded), takeSignals };
 }
 
-/** Flags and variables are named, never their values. */
+/** Describes an unsafe Node flag or variable by name, never by value. */
 function findUnsafeNodeSetting({ execArgv, env }: Guarded): string | undefined {
   const flag = execArgv.find((one) => UNSAFE_NODE_FLAGS.test(one));
   if (flag !== undefined) return `Node.js was started with ${flag.split('=')[0] ?? flag}, which can expose secrets`;

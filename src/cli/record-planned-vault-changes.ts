@@ -4,10 +4,10 @@ import type { CommandContext } from './command-context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 
 /**
- * Leaves word for `quorate watch` of what a setup is about to change, so that nobody is told of its changes. Any command
- * that sets up a server calls it once it may begin. It never stops the setup.
- * @param command as people call it: `quorate db setup`.
- * @param paths what it will write or delete, as the API names it.
+ * Records the changes that a setup is about to make, so that `quorate watch` does not alert on them. Every setup
+ * command calls this after confirmation. A failure is only a warning.
+ * @param command the command as typed, such as `quorate db setup`.
+ * @param paths the API paths to be written or deleted.
  */
 export async function recordPlannedVaultChanges(
   context: CommandContext,
@@ -24,7 +24,7 @@ export async function recordPlannedVaultChanges(
   };
   try {
     const missing = await writePlannedVaultChangeRecord(config.records, session, { command, paths: [...paths] });
-    // Who follows no log here needs no advice on it.
+    // The warning is irrelevant if no audit log is watched here.
     if (missing === 'denied' && config.watch.logs.length > 0) {
       warn('the token has no access to sys/audit and sys/audit-hash/*');
     }

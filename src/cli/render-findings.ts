@@ -4,7 +4,7 @@ import type { TextColours } from './terminal/terminal.ts';
 
 const INDENT = ' '.repeat(9);
 
-/** Findings as people read them: what is wrong first to catch the eye, then how to mend it. */
+/** Renders each finding as its severity and message, followed by the fix. */
 export function renderFindings(findings: readonly Finding[], paint: TextColours): string[] {
   const words = {
     ok: paint.good('ok     '),

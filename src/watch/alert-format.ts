@@ -3,10 +3,10 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import { wrapWithHangingIndent } from '../core/text-layout.ts';
 import type { Alert, WatchFinding, AlertSeverity } from './finding.ts';
 
-/** Where the manual explains the rules, each under its name. */
+/** The manual page that explains the rules, with one section per rule name. */
 const MANUAL = 'docs/watch.md';
 
-/** An alert as programs get it. */
+/** Converts an alert to its JSON output form. */
 export function formatAlertJson(
   { state, finding, first, last, count }: Alert,
   manual = MANUAL,
@@ -30,7 +30,7 @@ export function formatAlertJson(
   };
 }
 
-/** The same when it is resolved, and should it ever be told twice. */
+/** Computes an ID that stays the same when the alert is resolved or reported again. */
 function computeAlertId({ rule, subject }: WatchFinding, first: number): string {
   return createHash('sha256')
     .update(JSON.stringify([rule, subject, first]))
@@ -38,7 +38,7 @@ function computeAlertId({ rule, subject }: WatchFinding, first: number): string 
     .slice(0, 16);
 }
 
-/** The colours of a terminal, or none. */
+/** Terminal colours, or identity functions. */
 interface Colours {
   bad(text: string): string;
   warn(text: string): string;
@@ -49,7 +49,7 @@ const COLOUR: Readonly<Record<AlertSeverity, keyof Colours>> = { critical: 'bad'
 
 const ORDER: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
 
-/** Alerts as people read them, in 80 columns: the worst first, what each rule means once, and under it what it found. */
+/** Formats alerts for 80 columns, most severe first. Each rule is explained once, followed by its findings. */
 export function formatAlertReport(alerts: readonly Alert[], colours: Colours): string[] {
   const groups = Map.groupBy(alerts, ({ finding: { rule, severity } }) => `${rule} ${severity}`);
   const worst = ([first]: readonly Alert[]): number => ORDER.indexOf(first?.finding.severity ?? 'info');
@@ -61,7 +61,7 @@ export function formatAlertReport(alerts: readonly Alert[], colours: Colours): s
   ]);
 }
 
-/** One alert as it comes. */
+/** Formats a single alert event. */
 export function formatAlertEvent(alert: Alert, colours: Colours): string[] {
   if (alert.state === 'opened') return [...ruleLines(alert.finding, colours), ...formatAlertDetails(alert), ''];
   return [...wrapWithHangingIndent(`${'resolved'.padEnd(8)}  `, `${alert.finding.rule}: ${alert.finding.what}`), ''];
@@ -87,5 +87,5 @@ function formatAlertDetails({ finding, first, last, count }: Alert): string[] {
 
 const INDENT = ' '.repeat(10);
 
-/** In UTC, as the logs have it. */
+/** Formats a time in UTC, like the logs. */
 const showTime = (at: number): string => new Date(at).toISOString().slice(0, 19).replace('T', ' ');

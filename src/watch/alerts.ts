@@ -1,21 +1,21 @@
 import type { Alert, WatchFinding } from './finding.ts';
 import { sanitiseLogText } from '../core/sanitise-log-text.ts';
 
-/** Of one rule. Whoever logs in under a thousand names gets no thousand alerts, nor fills the memory. */
+/** Keeps an attacker who logs in under many names from flooding the alerts or exhausting memory. */
 const MAX_OPEN_ALERTS_PER_RULE = 200;
 const OTHERS = 'others';
 
-/** Makes alerts of findings: one for each rule and subject, from its first finding until it is over. */
+/** Groups findings into alerts: one per rule and subject, from its first finding until it is resolved. */
 export class AlertTracker {
   readonly #open = new Map<string, Alert>();
   readonly #counts = new Map<string, number>();
 
-  /** @param open what went on when `open` was last asked. */
+  /** @param open the alerts that were open when the state was saved. */
   constructor(open: readonly Alert[] = []) {
     for (const alert of open) this.#begin(getAlertKey(alert.finding), alert);
   }
 
-  /** @returns what somebody has to be told: that something began, perhaps after the same was over. */
+  /** @returns the events to report: a newly opened alert, preceded by its expired predecessor, if any. */
   report(found: WatchFinding): readonly Alert[] {
     const finding = this.#bounded(sanitiseFinding(found));
     const key = getAlertKey(finding);
@@ -37,21 +37,21 @@ export class AlertTracker {
     return [...ended, alert];
   }
 
-  /** What a rule says is over; undefined where nothing was open. */
+  /** Resolves an alert at a rule's request. Returns undefined if it was not open. */
   resolve(rule: string, subject: string, at: number): Alert | undefined {
     const key = getAlertKey({ rule, subject });
     const open = this.#open.get(key);
     return open === undefined ? undefined : { ...this.#end(key, open), last: Math.max(open.last, at) };
   }
 
-  /** What was not seen for so long that it is over. */
+  /** Resolves and returns the alerts whose quiet period has passed. */
   pass(now: number): readonly Alert[] {
     return [...this.#open]
       .filter(([, alert]) => hasAlertExpired(alert, now))
       .map(([key, alert]) => this.#end(key, alert));
   }
 
-  /** What goes on, as it was last seen. */
+  /** The open alerts, each with its latest finding. */
   get open(): readonly Alert[] {
     return [...this.#open.values()];
   }
@@ -82,7 +82,10 @@ const getAlertKey = ({ rule, subject }: Pick<WatchFinding, 'rule' | 'subject'>):
 const hasAlertExpired = ({ finding, last }: Alert, now: number): boolean =>
   finding.quiet !== undefined && now - last > finding.quiet * 1000;
 
-/** The subject stays as it is: it is compared, and never shown. Only exceptions need `releasedWhat`. */
+/**
+ * Sanitises a finding's text. The subject is unchanged: it is only compared, never shown. `releasedWhat` is dropped,
+ * since only exceptions need it.
+ */
 function sanitiseFinding({ releasedWhat: _, ...finding }: WatchFinding): WatchFinding {
   const { who, from, what, labels, request } = finding;
   return {

@@ -7,9 +7,9 @@ import { CANARY_PATH_PREFIX } from './watcher.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { AlertRuleTemplate, WatchRule } from './rule.ts';
 
-/** Between two requests, in milliseconds. */
+/** Interval between canary requests. */
 const CANARY_INTERVAL_MS = 60_000;
-/** Within this time a request has to be in a log. */
+/** Time within which a canary request must appear in a log. */
 const LOG_ARRIVAL_TIMEOUT_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -21,15 +21,16 @@ const ADVICE: AlertRuleTemplate = {
 };
 
 /**
- * Makes a request to each peer now and then that has to appear in a log: a server that lost its audit device tells nobody.
- * A peer whose requests never appeared has its log elsewhere, and is only told of by `sayUnwatched`.
+ * Periodically sends each peer a request that must appear in an audit log, because a server does not report a lost
+ * audit device. A peer whose requests have never appeared is assumed to log elsewhere, and is only passed to
+ * `sayUnwatched`.
  */
 export class AuditLogCanary implements WatchRule {
   readonly hearsCanaries = true;
   readonly #peers: readonly Peer[];
   readonly #signal: AbortSignal;
   readonly #sayUnwatched: (peer: string) => void;
-  /** What was sent, by its path, and is in no log yet. */
+  /** Canary requests that are not in any log yet, by path. */
   readonly #pending = new Map<string, { readonly peer: string; readonly sent: number }>();
   /** The peers whose log is followed. */
   readonly #watched = new Set<string>();
@@ -88,11 +89,11 @@ export class AuditLogCanary implements WatchRule {
     const path = `${CANARY_PATH_PREFIX}${randomBytes(8).toString('hex')}`;
     const session = peer.session();
     try {
-      // Known before it is sent, as the log may be faster than the answer.
+      // Register the request before sending it: the log entry may arrive before the response.
       this.#pending.set(path, { peer: peer.name, sent: Date.now() });
       const options = { timeout: REQUEST_TIMEOUT_MS, signal: this.#signal, impatient: true };
       const { status } = await session.request('GET', path, undefined, options);
-      // A server that is sealed or away logs nothing: others tell of that.
+      // A sealed or unreachable server logs nothing. Other rules report that.
       if (status === 503) this.#pending.delete(path);
     } catch (error) {
       this.#pending.delete(path);

@@ -14,22 +14,22 @@ import { rootTokenRule } from './rules/root-token.ts';
 import { createMultipleShareAccessRule } from './rules/multiple-share-access.ts';
 import { WalletSharePathDetector } from './rules/wallet-share-paths.ts';
 
-/** What the rules are told of the cluster, as far as it is known. */
+/** The known facts about the cluster that the rules use. */
 export interface WatchRuleContext {
-  /** What writes a path of the configuration, such as `quorate shares setup`. */
+  /** Returns the command that writes a configuration path, such as `quorate shares setup`. */
   readonly writerOf?: (path: string) => string | undefined;
   /** The names of the wallets. */
   readonly wallets?: readonly string[];
-  /** The roles that the nodes of a wallet log in as. */
+  /** Returns the auth roles of a wallet's MPC nodes. */
   readonly nodeRoles?: (wallet: string) => readonly string[] | undefined;
 }
 
-/** By their names. */
+/** Rules by name. */
 type Rules = Readonly<Record<string, WatchRule>>;
 
 /**
- * Creates all rules, each with its own memory.
- * @param settings of `quorate.yaml`.
+ * Creates all rules, each with separate state.
+ * @param settings the watch settings from `quorate.yaml`.
  * @param warn called if the log shows that a rule in `quorate.yaml` misses its target.
  */
 export function createWatchRules(

@@ -28,7 +28,7 @@ export function findDeletedLogs(logs: readonly string[]): ReadonlyMap<string, st
 const isRotationOf = (target: string, log: string): boolean =>
   target.startsWith(log) && /^[ ._-]/.test(target.slice(log.length));
 
-/** Processes and their descriptors disappear during the search, and most belong to other users. */
+/** Ignores errors: processes and their descriptors disappear during the search, and most belong to other users. */
 function attempt<T>(read: () => T): T | undefined {
   try {
     return read();

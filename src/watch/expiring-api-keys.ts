@@ -7,10 +7,10 @@ import type { WatchBackgroundTask } from './follow/follow.ts';
 import { type AlertRuleTemplate, isWriteRequest, type WatchRule } from './rule.ts';
 import { formatUtcMinute } from '../core/text-layout.ts';
 
-/** Between two looks, in milliseconds; after one that failed, and while people wait for an alert to end. */
+/** Interval between checks, and the shorter one after a failure or after a change to keys while an alert is open. */
 const CHECK_INTERVAL_MS = 3_600_000;
 const RECHECK_INTERVAL_MS = 60_000;
-/** So long people are told of a key that has expired, and that nobody has replaced. */
+/** How long the alert stays open for a key that has expired without being replaced. */
 const EXPIRED_KEY_ALERT_MS = 7 * 86_400_000;
 
 const ADVICE: AlertRuleTemplate = {
@@ -26,18 +26,18 @@ const LIST_FAILED_ADVICE: AlertRuleTemplate = {
   next: 'Check watch: auth in quorate.yaml. Its credentials may have expired, or its policy may lack a capability.',
 };
 
-/** What makes or ends a secret id, or a certificate that is a key. */
+/** Paths that issue or revoke a secret ID or a client certificate. */
 const CHANGE = /^auth\/.+\/(?:custom-secret-id|secret-id|destroy|crls\/.+)$|\/sign\//;
 
-/** An API key that is valid. Times are milliseconds since 1970. */
+/** A valid API key. Times are milliseconds since 1970. */
 export interface WatchedApiKey {
-  /** `auth/approle/role/ci` */
+  /** The role's path, such as `auth/approle/role/ci`. */
   readonly role: string;
   readonly accessor: string;
-  /** Undefined where something else than quorate made it. */
+  /** The key's owner; undefined if another tool issued the key. */
   readonly holder: string | undefined;
   readonly expires: number;
-  /** Somebody has to replace it now. */
+  /** Whether the key must be rotated now. */
   readonly isDue: boolean;
 }
 
@@ -45,21 +45,21 @@ const told = v.strictObject({ role: v.string(), holder: v.optional(v.string()), 
 type AlertedKey = v.InferOutput<typeof told>;
 const saved = v.array(v.tuple([v.string(), told]));
 
-/** Tells of API keys that are about to expire, until they are replaced or revoked. */
+/** Alerts on API keys that are about to expire, until they are replaced or revoked. */
 export class ExpiringApiKeyRule implements WatchRule {
-  /** Of all keys, when the next one expires; undefined until somebody has looked, and where none does. */
+  /** The earliest expiry of any key; undefined before the first check, or if no key expires. */
   next: number | undefined;
   readonly #look: () => Promise<readonly WatchedApiKey[]>;
-  /** By accessor, those that people were told of. */
+  /** The keys with an open alert, by accessor. */
   readonly #told = new Map<string, AlertedKey>();
   #due = 0;
 
-  /** @param look asks the server for all keys. */
+  /** @param look lists all keys on the server. */
   constructor(look: () => Promise<readonly WatchedApiKey[]>) {
     this.#look = look;
   }
 
-  /** Who has just replaced or revoked a key does not wait an hour for the end of the alert. */
+  /** Schedules an early check after a key change, so that the alert is resolved without an hour's delay. */
   see(entry: AuditEntry): void {
     const isChange = isWriteRequest(entry) && CHANGE.test(entry.request.path);
     if (isChange && this.#told.size > 0) this.#due = Math.min(this.#due, Date.now() + RECHECK_INTERVAL_MS);
@@ -109,11 +109,14 @@ export class ExpiringApiKeyRule implements WatchRule {
   };
 }
 
-/** A server that nobody reaches, or that is sealed, has alerts of its own. */
+/** Other alerts cover an unreachable or sealed server. */
 const isUnavailableError = ({ code }: QuorateError): boolean =>
   ['server-unreachable', 'server-timeout', 'not-ready', 'sealed', 'cancelled'].includes(code);
 
-/** One that has expired is as gone as a revoked one, but its holder may still need it. */
+/**
+ * Reports whether a key's alert stays open. An expired key is unlisted like a revoked one, but its owner may still need
+ * it.
+ */
 function isOpen(
   accessor: string,
   { role, holder, expires }: AlertedKey,

@@ -1,19 +1,19 @@
 import * as v from 'valibot';
 import type { WatchRule } from './rule.ts';
 
-/** A map that forgets what was not used for longest, once it is full: its memory does not grow with the logs. */
+/** A bounded map that evicts the least recently used entry, so that memory does not grow with the logs. */
 export class LruMap<T> {
   readonly #most: number;
   readonly #schema: v.GenericSchema<unknown, [string, T][]>;
   readonly #values = new Map<string, T>();
 
-  /** @param schema of what it knows of each key. */
+  /** @param schema validates the values on restore. */
   constructor(most: number, schema: v.GenericSchema<unknown, T>) {
     this.#most = most;
     this.#schema = v.array(v.tuple([v.string(), schema]));
   }
 
-  /** What a rule remembers from one start to the next, if that is all. */
+  /** `save` and `restore` for a rule whose only state is this map. */
   readonly memory: Required<Pick<WatchRule, 'save' | 'restore'>> = {
     save: () => this.entries,
     restore: (saved) => {
@@ -22,7 +22,7 @@ export class LruMap<T> {
     },
   };
 
-  /** What is known of `key`, made by `make` where nothing is. */
+  /** Returns the value for `key`, creating it with `make` if it is missing. */
   get(key: string, make: () => T): T {
     const value = this.#values.get(key) ?? make();
     this.set(key, value);
@@ -46,7 +46,7 @@ export class LruMap<T> {
     if (oldest !== undefined) this.#values.delete(oldest);
   }
 
-  /** The least used first. */
+  /** The entries, least recently used first. */
   get entries(): readonly (readonly [string, T])[] {
     return [...this.#values];
   }

@@ -5,11 +5,11 @@ import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { WatchRule } from './rule.ts';
 
-/** What ceremonies do too. */
+/** The rules that a ceremony's own requests can trigger. */
 const RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path', 'key-material']);
-/** A call is in the log before it is in the record: for so long, in milliseconds, nobody is told of it. */
+/** How long a finding is deferred, because a request reaches the audit log before it reaches the record. */
 const RECORD_WAIT_MS = 3000;
-/** More than this no ceremony does at once. */
+/** More findings than any ceremony causes at once. */
 const MAX_DEFERRED_FINDINGS = 1000;
 
 interface DeferredFinding {
@@ -18,20 +18,23 @@ interface DeferredFinding {
   readonly since: number;
 }
 
-/** Says which findings the record of a ceremony explains, or what a setup has left word of. */
+/** Matches findings to ceremony records and to the changes that setup commands have announced. */
 export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
   readonly #setups: PlannedVaultChangeRecords;
   readonly #folder: string;
 
-  /** @param folder of the records. */
+  /** @param folder the records folder. */
   constructor(folder: string) {
     this.#folder = folder;
     this.#records = new RecordedCeremonies(folder);
     this.#setups = new PlannedVaultChangeRecords(folder);
   }
 
-  /** Reads what was recorded since. What cannot be read explains nothing. @returns the first such thing, if any. */
+  /**
+   * Reads new record entries. Unreadable records suppress no alert.
+   * @returns the first unreadable path, if any.
+   */
   async refresh(): Promise<string | undefined> {
     await this.#setups.refresh();
     try {
@@ -47,20 +50,20 @@ export class CeremonyRecordMatcher {
     return RULES.has(finding.rule) && this.#records.ceremonyOf(entry) !== undefined;
   }
 
-  /** Whether a ceremony has this nonce of an operation that no audit log tells of. */
+  /** Reports whether a ceremony recorded this nonce, for operations that appear in no audit log. */
   async knows(nonce: string): Promise<boolean> {
     await this.refresh();
     return this.#records.hasNonce(nonce);
   }
 
-  /** When a ceremony last gave a share to this sealed peer, in milliseconds since 1970; 0 for never. */
+  /** Returns when a ceremony last submitted an unseal share to this peer, in milliseconds since 1970; 0 for never. */
   async lastUnseal(peer: string): Promise<number> {
     await this.refresh();
     return this.#records.lastUnseal(peer);
   }
 }
 
-/** Those of a folder, read once; `warn` hears of what this user cannot read. */
+/** Creates a matcher and reads the records once. `warn` is called if this user cannot read a record. */
 export async function loadCeremonyRecordMatcher(
   folder: string,
   warn: (text: string) => void,
@@ -73,7 +76,7 @@ export async function loadCeremonyRecordMatcher(
   return ceremonies;
 }
 
-/** While logs are followed: keeps back what a ceremony may explain until its record had the time to. */
+/** While logs are followed, defers findings that a ceremony may explain until its record has had time to be written. */
 export class FindingsAwaitingCeremonyRecord implements WatchRule {
   readonly #ceremonies: CeremonyRecordMatcher;
   #held: readonly DeferredFinding[] = [];
@@ -82,7 +85,7 @@ export class FindingsAwaitingCeremonyRecord implements WatchRule {
     this.#ceremonies = ceremonies;
   }
 
-  /** Whether nobody is to be told of this finding, at least not yet. */
+  /** Reports whether a finding is suppressed or deferred. */
   readonly takes = (finding: WatchFinding, entry: AuditEntry): boolean => {
     if (this.#ceremonies.explain(finding, entry)) return true;
     if (!RULES.has(finding.rule) || this.#held.length >= MAX_DEFERRED_FINDINGS) return false;
@@ -90,9 +93,9 @@ export class FindingsAwaitingCeremonyRecord implements WatchRule {
     return true;
   };
 
-  /** It finds nothing by itself; its memory is kept with that of the rules. */
+  /** Reports nothing. This class is a rule only so that its state is saved. */
   see(): void {
-    // Findings come by `takes`.
+    // Findings arrive through `takes`.
   }
 
   save(): unknown {

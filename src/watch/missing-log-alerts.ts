@@ -46,6 +46,6 @@ export const createUnreadableLogLinesFinding = (log: string, count: number, at: 
   ...GAP,
   subject: `${log} damaged`,
   what: `${log} has damaged lines: ${count}`,
-  next: `${UNREADABLE_LOG_HINT} Otherwise find out who changed the file. quorate watch --once names the first such line.`,
+  next: `${UNREADABLE_LOG_HINT} If no collector is at fault, find out who changed the file. Run quorate watch --once to locate the first damaged line.`,
   at,
 });

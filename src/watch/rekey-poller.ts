@@ -6,12 +6,12 @@ import { createRekeyAuditEntry } from '../vault/audit/server-log.ts';
 import { isVersionOlderThan } from '../vault/cluster/server-product.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
-/** Each refusal is an entry in the audit log. A SIGHUP can open the endpoint, so the question is repeated. */
+/** Each denial adds an audit log entry, so retries are rare. They continue because a SIGHUP can open the endpoint. */
 const ASK_AFTER_REFUSAL_MS = 300_000;
 
 /**
- * Polls Vault for a rekey that needs no token, which it writes into no audit log: all do before 2.0, and later with
- * `enable_unauthenticated_access`. A rekey that began and ended between two polls is only in the server's own log.
+ * Polls Vault for rekeys that need no token, which appear in no audit log. That is all rekeys before 2.0, and later
+ * those with `enable_unauthenticated_access`. A rekey that starts and ends between two polls is only in the server log.
  */
 export class RekeyPoller {
   readonly #signal: AbortSignal;
@@ -26,23 +26,23 @@ export class RekeyPoller {
     this.#sayUnseen = sayUnseen;
   }
 
-  /** Learns whom to ask. */
+  /** Selects the peer to poll: the active node, if it runs Vault. */
   meet(surveys: readonly PeerStatus[]): void {
     this.#leader = surveys.find(({ state, seal }) => state === 'active' && seal?.flavour === 'vault');
   }
 
   readonly beside: WatchBackgroundTask = async (watcher, now) => {
     if (this.#leader === undefined || this.#signal.aborted) return;
-    // The setting counts on the active node only.
+    // Only the active node's setting matters.
     if (this.#refusal?.peer === this.#leader.peer.name && now - this.#refusal.at < ASK_AFTER_REFUSAL_MS) return;
     const nonce = await this.#nonceAt(this.#leader, now);
     if (nonce === undefined || nonce === this.#last) return;
     this.#last = nonce;
-    // As if it were in the audit log: the record of its ceremony explains it there, too.
+    // Treat the rekey as an audit entry, so that its ceremony's record can explain it in the same way.
     watcher.see({ entry: createRekeyAuditEntry(nonce, new Date(now)), at: now }, { log: this.#leader.peer.name });
   };
 
-  /** Of the rotation that is under way. */
+  /** Returns the nonce of the rekey in progress, if any. */
   async #nonceAt({ peer, seal }: PeerStatus, now: number): Promise<string | undefined> {
     const call = apiCall(seal?.recoverySeal === true ? 'readRecoveryRekeyStatus' : 'readRekeyStatus');
     const session = peer.session();
@@ -58,7 +58,7 @@ export class RekeyPoller {
       const { started, nonce } = (reply.status === 200 ? reply.body : {}) as Readonly<Record<string, unknown>>;
       return started === true && typeof nonce === 'string' ? nonce : undefined;
     } catch (error) {
-      // Sealed or away: others tell of that.
+      // The peer is sealed or unreachable. Other rules report that.
       rethrowUnlessQuorateError(error);
       return undefined;
     } finally {

@@ -54,7 +54,7 @@ export class PendingRequestBuffer {
     }
   }
 
-  /** The saved position in a log is behind these requests, so they are saved with it. */
+  /** Saves the pending requests, because the saved log position is already past them. */
   save(): unknown {
     return [...this.#pending.values()].map(({ entry, source }) => ({
       entry: redactAuditEntry(entry),

@@ -11,31 +11,32 @@ import type { WatchFinding } from './finding.ts';
 
 export type FindingReporter = (finding: WatchFinding) => void;
 
-/** The log that an entry is from: a file, and the peer that writes it where that is known. */
+/** The origin of an entry: the log file and, if known, the peer that writes it. */
 export interface AuditLogSource {
   readonly log: string;
   readonly peer?: string;
 }
 
 /**
- * Finds something in the logs of all peers. It gets every `response`, and each request that got none (`PendingRequestBuffer`),
- * without what a standby handed on; each log in its order, the logs mixed. Its memory does not grow with the logs.
+ * A detector that runs on the logs of all peers. It receives every `response` and each unanswered request
+ * (`PendingRequestBuffer`), except those that a standby forwarded. Each log arrives in order, interleaved with the
+ * others. Its memory must not grow with the logs.
  */
 export interface WatchRule {
-  /** Whether it also gets the requests by which quorate itself tries the logs (`isCanaryRequest`). */
+  /** Whether the rule also receives quorate's own canary requests (`isCanaryRequest`). */
   readonly hearsCanaries?: boolean;
   /** @param at the entry's time, in milliseconds since 1970. */
   see(entry: AuditEntry, at: number, report: FindingReporter, source: AuditLogSource): void;
-  /** What it knows, as JSON, for the next start. */
+  /** Returns the rule's state as JSON, for the next start. */
   save?(): unknown;
-  /** Takes what `save` gave, perhaps of an earlier version; what it cannot use it leaves out. */
+  /** Restores the state from `save`, possibly of an earlier version, and ignores invalid parts. */
   restore?(saved: unknown): void;
 }
 
-/** What all findings of one rule have in common; docs/watch.md explains each under its name. */
+/** The fields shared by all findings of a rule. docs/watch.md explains each rule under its name. */
 export type AlertRuleTemplate = Pick<WatchFinding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
 
-/** What a call shows: who made it, from where, and when. */
+/** Creates a finding from an audit entry, with the request's client, address and time. */
 export function createRequestFinding(
   advice: AlertRuleTemplate,
   entry: AuditEntry,
@@ -58,13 +59,13 @@ export function createRequestFinding(
 }
 
 /**
- * The subject of calls that are one alert: about the same, by the same, and refused or not. Otherwise an attempt that
- * failed, which anybody can make, would hide the one that did not.
+ * Builds an alert subject from the topic, the client and whether the request was rejected. Without the last, a failed
+ * attempt, which any client can make, would hide a successful one.
  */
 export const buildAlertDeduplicationKey = (entry: AuditEntry, about: string): string =>
   [about, getClientIdentity(entry) ?? '', ...(isRefusedRequest(entry) ? ['refused'] : [])].join(' ');
 
-/** A path as people know it, from the root namespace on. */
+/** Returns a request's full path from the root namespace. */
 export const getNamespacedPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;
 
 /** Returns the mount of a request, with its namespace and a final slash. */
@@ -73,13 +74,13 @@ export function getRequestMountPath(entry: AuditEntry): string {
   return path.slice(0, path.length - getMountRelativePath(entry).length);
 }
 
-/** Removes the name from the path of a login: it may be a password that was typed into the wrong field. */
+/** Removes the user name from a login path: it may be a password that was typed into the wrong field. */
 export const stripLoginUsername = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
 
 /** Describes a request for an alert. Exceptions in users' files match this text by `about`. */
 export const describeAuditedRequest = (entry: AuditEntry, detail = ''): string =>
   `${entry.request.operation} ${getNamespacedPath(entry)}${detail}${isRefusedRequest(entry) ? ', which was refused' : ''}`;
 
-/** Whether a call could change something. */
+/** Reports whether a request's operation can change state. */
 export const isWriteRequest = ({ request }: AuditEntry): boolean =>
   !/^(?:read|list|scan|help|header)$/.test(request.operation);

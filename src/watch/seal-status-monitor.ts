@@ -6,14 +6,14 @@ import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { RekeyPoller } from './rekey-poller.ts';
 import type { AlertRuleTemplate } from './rule.ts';
 
-/** Between two questions, in milliseconds. */
+/** Interval between status polls. */
 const POLL_INTERVAL_MS = 5000;
 const STATUS_TIMEOUT_MS = 5000;
 /** An election takes seconds, and so does the restart of a server. */
 const OUTAGE_GRACE_MS = 20_000;
-/** Clocks differ, and a server may open slowly. */
+/** Allows for clock differences and slow unsealing. */
 const RECENT_UNSEAL_MS = 120_000;
-/** So far the clock of who held a ceremony may be behind. */
+/** How far the clock of the machine that ran a ceremony may be behind. */
 const MAX_CLOCK_SKEW_MS = 10_000;
 
 const SEALED: AlertRuleTemplate = {
@@ -43,9 +43,9 @@ const LEADERLESS: AlertRuleTemplate = {
 };
 
 /**
- * Asks the peers for their seals and their leader: no audit log tells of these.
- * @param rekeys is told who leads
- * @param ceremonies whose unseals nobody is told of
+ * Creates a task that polls the peers' seal and leader status, which audit logs do not show.
+ * @param rekeys receives the peers' statuses, to find the active node.
+ * @param ceremonies the ceremony records; unseals recorded there raise no alert.
  */
 export function createSealStatusMonitor(
   peers: readonly Peer[],
@@ -54,13 +54,17 @@ export function createSealStatusMonitor(
   ceremonies?: Pick<CeremonyRecordMatcher, 'knows' | 'lastUnseal'>,
 ): WatchBackgroundTask {
   let due = 0;
-  /** Since when each trouble is there, by its rule and subject. */
+  /** The start time of each problem, by rule and subject. */
   const since = new Map<string, number>();
-  /** The sealed peers, with the nonce of the attempt to unseal each. */
+  /** The sealed peers, each with the nonce of its unseal attempt. */
   const sealed = new Map<string, string>();
-  /** When each was last seen to be unsealed: a ceremony before that explains nothing after it. */
+  /**
+   * When each peer was last seen changing from sealed to unsealed. An earlier ceremony does not explain a later unseal.
+   */
   const unsealed = new Map<string, number>();
-  /** The same for those that were not seen to be sealed before: a restart can be over between two questions. */
+  /**
+   * When each peer was last seen unsealed, even if it was never seen sealed: a restart can finish between two polls.
+   */
   const open = new Map<string, number>();
   return async (watcher, now) => {
     if (now < due || signal.aborted) return;
@@ -69,7 +73,7 @@ export function createSealStatusMonitor(
     const tell = (advice: AlertRuleTemplate, subject: string, what: string, quiet?: number): void => {
       watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
     };
-    /** Tells of a trouble once it lasts, and when it is over. */
+    /** Reports a problem once it has lasted for `grace`, and resolves it when it ends. */
     const judge = (advice: AlertRuleTemplate, subject: string, what: string | undefined, grace: number): void => {
       const key = `${advice.rule} ${subject}`;
       if (what === undefined) {
@@ -99,8 +103,8 @@ export function createSealStatusMonitor(
       } else if (sealed.has(name)) {
         const nonce = sealed.get(name) ?? '';
         sealed.delete(name);
-        // A server with a seal of its own unseals itself.
-        // Whoever gives all shares at once is done before anybody asks for the nonce.
+        // A server with auto-unseal unseals itself.
+        // If all shares are submitted at once, the unseal finishes before a poll sees its nonce.
         const earliest = Math.max(
           unsealed.get(name) ?? 0,
           (open.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,

@@ -9,35 +9,35 @@ import type { WatchRule, AuditLogSource } from './rule.ts';
 import { PendingRequestBuffer } from './requests-awaiting-response.ts';
 
 /**
- * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is
- * logged with its path in clear (OpenBao 2.7, Vault 1.14).
+ * The path of the canary requests, which `quorate watch` sends to verify audit logging. It needs no token, reveals
+ * nothing without one, and is logged in plaintext (OpenBao 2.7, Vault 1.14).
  */
 export const CANARY_PATH_PREFIX = endpointPath('readMountOfPath', { path: 'quorate-watch-' });
 
 export const isCanaryRequest = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY_PATH_PREFIX);
 
 const VAULT_OPERATION = /^sys\/(?:rekey|rekey-recovery-key|generate-root)\//;
-/** Keys of further state among those of the rules; no rule's name has a space. */
+/** Keys of additional state, stored with that of the rules. Their space avoids collisions with rule names. */
 const OPERATIONS = 'operation starts';
 const UNANSWERED = 'unanswered requests';
 
-/** What a watcher knows, as JSON. */
+/** A watcher's saved state, as JSON. */
 export interface WatcherState {
   readonly alerts: readonly Alert[];
-  /** By the rule's name. */
+  /** Each rule's state, by name. */
   readonly rules: Readonly<Record<string, unknown>>;
 }
 
 export interface WatcherOptions {
   readonly rules: Readonly<Record<string, WatchRule>>;
-  /** What `quorate.yaml` has exceptions for. */
+  /** Reports whether an exception in `quorate.yaml` covers a finding. */
   readonly isExpected?: (finding: WatchFinding) => boolean;
-  /** What a ceremony explains, or may explain still: nobody is told of it here. */
+  /** Reports whether a ceremony explains a finding, or still may. The watcher then does not report it. */
   readonly isRecorded?: (finding: WatchFinding, entry: AuditEntry) => boolean;
   readonly tell: (alert: Alert) => void;
 }
 
-/** Has the rules look at every entry, and tells of each alert once when it begins and once when it is over. */
+/** Passes every entry to the rules, and reports each alert once when it opens and once when it is resolved. */
 export class AuditLogWatcher {
   readonly #rules: Readonly<Record<string, WatchRule>>;
   readonly #all: readonly WatchRule[];
@@ -83,7 +83,7 @@ export class AuditLogWatcher {
   #evaluate({ entry: logged, at }: AuditEntryWithTimestamp, source: AuditLogSource): void {
     if (isForwardedToActiveNode(logged)) return;
     const entry = this.#withOperationStart(logged, source);
-    // Quorate's own requests are nobody's refused calls.
+    // quorate's own canary requests must not count as rejected requests.
     const rules = isCanaryRequest(entry) ? this.#ofCanaries : this.#all;
     const report = (finding: WatchFinding): void => {
       if (!this.#isRecorded(finding, entry)) this.report(finding);
@@ -102,7 +102,7 @@ export class AuditLogWatcher {
     for (const alert of this.#alerts.report(finding)) this.#tell(alert);
   };
 
-  /** Says that what a rule found is over. */
+  /** Resolves a rule's alert for a subject. */
   resolve(rule: string, subject: string, at: number): void {
     const alert = this.#alerts.resolve(rule, subject, at);
     if (alert !== undefined) this.#tell(alert);

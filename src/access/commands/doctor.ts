@@ -21,7 +21,9 @@ interface RoleFindings {
   readonly findings: readonly Finding[];
 }
 
-/** `quorate access doctor FILE [ROLE...]`: what each role gives, from its making to its end; 5 for a fault. */
+/**
+ * `quorate access doctor FILE [ROLE...]`: tests each role's credentials from issue to revocation; exits 5 on a problem.
+ */
 export const command = defineCommand({
   arguments: [
     { name: 'FILE', description: 'the setup file that defines the roles' },
@@ -116,7 +118,7 @@ function checkNames(
   });
 }
 
-/** What was made is ended by then; what could not be is said. */
+/** Builds the error for an interrupted run, naming any test credentials that cleanup failed to revoke. */
 function interrupted(findings: readonly Finding[]): QuorateError {
   const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
   if (left.length === 0) return new QuorateError('cancelled', 'interrupted; no test credential is still valid');

@@ -24,7 +24,7 @@ import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
 import { QuorateError } from '../../core/errors.ts';
 
-/** `quorate access setup FILE`: makes the roles and authorities of a reviewed file, or tells how they differ. */
+/** `quorate access setup FILE`: creates the roles and CAs of a reviewed file, or reports drift. */
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'the setup file: roles, their capabilities and networks, and CAs' }],
   options: {
@@ -101,7 +101,7 @@ export const command = defineCommand({
 /** The oldest Vault on which rate limits for a role of the cert and jwt methods were seen to hold; on 1.14.0 neither does. */
 const ROLE_QUOTAS_SINCE = '1.21';
 
-/** Says what the file wants and this server cannot do. */
+/** Detects the server's features, and reports settings in the file that the server does not support. */
 async function detectServerFeatures(
   context: CommandContext,
   session: PeerSession,

@@ -29,10 +29,10 @@ import {
 import { compareCapabilities } from './capabilities.ts';
 import { TestTokenRevoker } from './test-token-cleanup.ts';
 
-/** Who has the keys that a doctor makes. */
+/** Owner name of the test keys. */
 const HOLDER = 'quorate access doctor';
 
-/** A role for jobs: a key is issued, a login is tried, its rights are compared, and all is ended and looked up again. */
+/** Checks an auth role: issues a key, logs in, compares capabilities, then revokes everything and verifies that. */
 export async function checkAuthRole(
   request: AuthRoleDiagnosticsRequest,
   role: AuthRoleDefinition,
@@ -86,7 +86,7 @@ export async function checkAuthRole(
       const own = way;
       findings.push(
         ...(await runCheckReportingErrorsAsFindings('login', async () => {
-          // What servers say of a wrong network they say of a missing method, too.
+          // Servers give the same response for a disallowed network and a missing auth method.
           if (keys === undefined && (await session.read(getAuthRolePath(role))) === null) {
             throw new QuorateError('lease-unknown', `${getAuthRolePath(role)} does not exist on the server`);
           }
@@ -140,7 +140,10 @@ async function openRole(
   });
 }
 
-/** A token with the policies of the role, for one that nobody here can log in by. @returns its accessor. */
+/**
+ * Creates a token with the role's policies, for a role that cannot be logged in to from here.
+ * @returns its accessor.
+ */
 async function createTestToken(
   { session, loaded }: AuthRoleDiagnosticsRequest,
   { name }: AuthRoleDefinition,
@@ -170,7 +173,7 @@ async function createTestToken(
   );
 }
 
-/** The key goes first: a login that is still under way then fails. */
+/** Revokes the key before the tokens, so that a login still in progress fails. */
 async function revokeTestCredentials(
   keys: RoleApiKeyClient | undefined,
   key: IssuedApiKey | undefined,
@@ -188,7 +191,7 @@ async function revokeTestCredentials(
   return left.length > 0 ? left : [okFinding('end', 'all test credentials are revoked, as confirmed by the server')];
 }
 
-/** Keys of a doctor that was killed, and those that never end. */
+/** Finds test keys left by a killed run, and keys that never expire. */
 async function findLeftovers(role: RoleApiKeyClient): Promise<readonly Finding[]> {
   const { at } = role;
   const keys = await role.list();

@@ -8,10 +8,10 @@ import type { AuthRoleDefinition } from '../setup-file-schema.ts';
 
 type Rules = AuthRoleDefinition['allow'];
 
-/** Stands for whatever a wildcard does. */
+/** Substituted for wildcards in policy paths. */
 const WILDCARD_SAMPLE = 'quorate-doctor';
 
-/** A path that a rule is for. */
+/** Builds a concrete path that matches a policy pattern. */
 const buildSamplePath = (pattern: string): string =>
   pattern
     .replace(/\*$/, WILDCARD_SAMPLE)
@@ -21,7 +21,7 @@ const buildSamplePath = (pattern: string): string =>
 
 const hasPlus = (pattern: string): boolean => pattern.split('/').includes('+');
 
-/** Whether a rule is for a path: `+` is one segment, and `*` at the end is any rest. */
+/** Reports whether a policy pattern matches a path: `+` matches one segment, and a trailing `*` any suffix. */
 function matchesPolicyPath(pattern: string, path: string): boolean {
   const segments = pattern.replace(/\*$/, '').split('/');
   const there = path.split('/');
@@ -36,14 +36,17 @@ function matchesPolicyPath(pattern: string, path: string): boolean {
   );
 }
 
-/** By path to ask for, the capabilities that a file gives there; undefined where that takes more than the file to tell. */
+/**
+ * Maps a sample path for each rule to the capabilities that the file grants there, or to undefined if the file alone
+ * does not determine them.
+ */
 export function computeExpectedCapabilities(rules: Rules): ReadonlyMap<string, readonly string[] | undefined> {
   const patterns = Object.keys(rules);
   return new Map(
     Object.entries(rules).map(([pattern, capabilities]) => {
       const path = buildSamplePath(pattern);
       const others = patterns.filter((one) => one !== pattern && matchesPolicyPath(one, path));
-      // A path without wildcards goes first, and of those that end with `*` the longest one, which is this.
+      // An exact path takes precedence, then the longest pattern that ends in `*`, which is this one.
       const isClear = path === pattern || others.length === 0 || ![pattern, ...others].some(hasPlus);
       const rights = capabilities.includes('deny') ? ['deny'] : [...new Set(capabilities)].toSorted();
       return [path, isClear && !pattern.includes('{{') ? rights : undefined];
@@ -51,7 +54,10 @@ export function computeExpectedCapabilities(rules: Rules): ReadonlyMap<string, r
   );
 }
 
-/** What the server lets a token do, and what the file says. @throws QuorateError `denied`, `server-error`. */
+/**
+ * Compares a token's capabilities on the server with the setup file.
+ * @throws QuorateError `denied`, `server-error`.
+ */
 export async function compareCapabilities(
   session: PeerSession,
   accessor: string,

@@ -21,7 +21,7 @@ type CertificateRole = PkiEngineConfig['roles'][number];
 const REVOKE_TIMEOUT_MS = 15_000;
 const CA_EXPIRY_WARNING_SECONDS = 30 * 86_400;
 
-/** A role for TLS certificates: one is issued as `quorate exec` does it, checked, and revoked. */
+/** Checks a PKI role: issues a certificate as `quorate exec` does, validates it and revokes it. */
 export async function checkPkiRole(
   request: AuthRoleDiagnosticsRequest,
   engine: PkiEngineConfig,
@@ -40,7 +40,7 @@ export async function checkPkiRole(
   ]);
   const spec = { mount, role: role.name, settings };
   const examine = async (): Promise<readonly Finding[]> => {
-    // Without a signal: the certificate can be revoked only once its reply has arrived.
+    // No signal is passed: the certificate can be revoked only after the response has arrived.
     const issued = await issueCertificate(session, spec, {});
     const found: Finding[] = [];
     try {
@@ -105,7 +105,7 @@ async function checkCaCertificate(
     return [
       errorFinding(
         'authority',
-        `${until}, so requests with a TTL of ${formatDuration(ttl)} are rejected`,
+        `${until}, so the server rejects requests for certificates with the role's TTL of ${formatDuration(ttl)}`,
         'Renew the CA certificate.',
       ),
     ];

@@ -12,24 +12,30 @@ import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
 import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {
-  /** Undefined where there is no login. */
+  /** Undefined if no token was issued. */
   readonly accessor?: string;
   readonly finding: Finding;
 }
 
-/** Gives no login where this machine is in none of the role's networks, or the server does not see the certificate. */
+/**
+ * A login attempt. Returns `elsewhere` if this machine is outside the role's networks, and `unseen` if the client
+ * certificate does not reach the server.
+ */
 type Attempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
 
-/** A way to log in for a role that is there. */
+/** A way to log in to an existing role. */
 export interface TestLoginMethod {
-  /** For people: `the key`. */
+  /** The credential's name in messages, such as `the key`. */
   readonly what: string;
-  /** Those of the role. */
+  /** The networks that the role allows. */
   readonly networks: readonly string[];
   readonly attempt: Attempt;
 }
 
-/** Logs in from this machine. @throws QuorateError as the attempt. */
+/**
+ * Logs in from this machine.
+ * @throws QuorateError as `attempt` does.
+ */
 export async function testRoleLogin(
   peer: Peer,
   tokens: TestTokenRevoker,
@@ -61,7 +67,10 @@ export async function testRoleLogin(
 const TLS_TERMINATED_HINT =
   "Jobs cannot log in at this address either, because a proxy terminates TLS. To test the role, pass the server's own address with --address.";
 
-/** With a key that quorate issued. @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`. */
+/**
+ * Creates a test login that uses a key issued by quorate.
+ * @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`.
+ */
 export const createApiKeyTestLogin = (
   { at, role: { networks, roleId } }: RoleApiKeyClient,
   secret: Secret,
@@ -93,7 +102,10 @@ const withSecretId =
     }
   };
 
-/** With the certificate that `shown` has a connection show. @throws QuorateError as `createApiKeyTestLogin`. */
+/**
+ * Creates a login attempt that presents the client certificate in `shown`.
+ * @throws QuorateError as `createApiKeyTestLogin`.
+ */
 export const createCertLoginAttempt =
   ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): Attempt =>
   async (peer, options) => {
@@ -108,7 +120,7 @@ export const createCertLoginAttempt =
       });
     } catch (error) {
       if (seen.isUnseen) return 'unseen';
-      // All that servers say of a wrong network is 403.
+      // Servers report a disallowed network only as a plain 403.
       if (isQuorateError(error, 'denied')) return 'elsewhere';
       throw error;
     } finally {

@@ -13,24 +13,26 @@ export interface AuthRoleDiagnosticsRequest {
   readonly loaded: LoadedAccessSetupFile;
   readonly flavour: ServerProduct;
   readonly run: SubprocessRunner;
-  /** By role, the logins that the user has for them. */
+  /** The logins given with `--try`, by role. */
   readonly given: ReadonlyMap<string, TestLoginMethod>;
-  /** Ends the examination; what it made is ended all the same. */
+  /** Aborts the checks. Test credentials are still revoked. */
   readonly signal: AbortSignal;
 }
 
-/** A role of the file, whatever it is for. */
+/** A role of any kind from the setup file. */
 export interface RoleUnderTest {
   readonly name: string;
-  /** On the server. */
+  /** The role's API path. */
   readonly path: string;
   readonly examine: () => Promise<readonly Finding[]>;
 }
 
-/** Seconds that all lasts that a doctor makes: so long after it was killed, nothing of it works any more. */
+/** TTL of all test credentials, which limits how long they stay valid if the command is killed. */
 export const TEST_CREDENTIAL_TTL_SECONDS = 300;
 
-/** What `look` finds. What kept it from that is a fault, so that the rest is looked at too. Throws only bugs. */
+/**
+ * Runs a check and turns a QuorateError into an error finding, so that later checks still run. Rethrows other errors.
+ */
 export async function runCheckReportingErrorsAsFindings(
   about: DiagnosticCheckId,
   look: () => Promise<readonly Finding[]>,
@@ -44,8 +46,9 @@ export async function runCheckReportingErrorsAsFindings(
 }
 
 /**
- * Whether the server has these as the file says.
- * @param found changes that were found already. @throws as `diffResources`.
+ * Compares resources on the server with the setup file.
+ * @param found changes that were already detected.
+ * @throws as `diffResources`.
  */
 export async function compareWithSetupFile(
   { session, signal }: AuthRoleDiagnosticsRequest,

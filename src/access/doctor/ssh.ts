@@ -13,7 +13,7 @@ import {
 
 type SshRole = SshEngineConfig['roles'][number];
 
-/** A role for SSH certificates: a key is signed as `quorate exec` does it, and the certificate checked. */
+/** Checks an SSH role: signs a key as `quorate exec` does and validates the certificate. */
 export async function checkSshRole(
   request: AuthRoleDiagnosticsRequest,
   engine: SshEngineConfig,
@@ -31,7 +31,7 @@ export async function checkSshRole(
   ]);
   const examine = async (): Promise<readonly Finding[]> => {
     const { key, certificate } = await signNewSshKey(session, { mount, role: role.name, settings }, { signal });
-    // Nothing can revoke an SSH certificate: it is of no use without its key.
+    // SSH certificates cannot be revoked, but this one is useless without its private key.
     key.wipe();
     const { principals, authority, validFrom: from, expiresAt: until } = await inspectSshCertificate(run, certificate);
     const faults: Finding[] = [];
@@ -57,7 +57,7 @@ export async function checkSshRole(
   return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', examine))];
 }
 
-/** Of a public key in a line, as OpenSSH shows it. */
+/** Computes the OpenSSH fingerprint of a public key line. */
 const computeSshFingerprint = (line: string): string =>
   `SHA256:${createHash('sha256')
     .update(Buffer.from(line.split(' ')[1] ?? '', 'base64'))

@@ -9,7 +9,10 @@ import type { Environment } from '../../core/programs/run.ts';
 const HINT =
   'For example --try cert,role=billing,certificate=billing.pem,key=billing.key, or jwt,role=ci,variable=ID_TOKEN.';
 
-/** How `--try` says to log in where quorate issues no keys, by the names of the roles. @throws QuorateError `usage`. */
+/**
+ * Parses `--try` into logins by role name, for roles whose keys quorate does not issue.
+ * @throws QuorateError `usage`.
+ */
 export function parseTestLoginOptions(
   lines: readonly string[],
   { network, roles }: Pick<AccessSetupFile, 'network' | 'roles'>,
@@ -43,7 +46,7 @@ export function parseTestLoginOptions(
   return given;
 }
 
-// A login whose reply was lost cannot be told from those of jobs that have the same certificate or token: it is made once.
+// Never retry the login: a token whose response was lost looks like those of jobs with the same certificate or JWT.
 const ONCE = { repeatable: false };
 
 const withFiles =
@@ -60,7 +63,7 @@ const withToken =
     try {
       return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...ONCE });
     } catch (error) {
-      // All that servers say of a wrong network is 403.
+      // Servers report a disallowed network only as a plain 403.
       if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';
       throw error;
     }

@@ -7,10 +7,10 @@ import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts'
 
 const MAX_CONCURRENT_LOOKUPS = 8;
 
-/** Tokens that are made to be looked at, and ended. They are known by their accessors, or by a mark in their metadata. */
+/** Tracks and revokes test tokens, identified by accessor or by a marker in their metadata. */
 export class TestTokenRevoker {
   readonly #session: ClusterSession;
-  /** In the metadata of each of them, and of no other token: `key`, or the serial number of a certificate. */
+  /** Marker that only these tokens have in their metadata, as `key` or as a certificate's serial number. */
   readonly mark: string;
   readonly #accessors = new Set<string>();
   #sent = 0;
@@ -20,7 +20,7 @@ export class TestTokenRevoker {
     this.mark = mark;
   }
 
-  /** For the request that makes one. It may be sent again: a token whose reply is lost is found at the end. */
+  /** Options for a request that creates a token. Retries are safe: `end` finds tokens whose response was lost. */
   get options(): VaultRequestOptions {
     return {
       repeatable: true,
@@ -34,14 +34,15 @@ export class TestTokenRevoker {
     this.#accessors.add(accessor);
   }
 
-  /** The server refused to make one. */
+  /** Records that the server rejected a request, which therefore created no token. */
   refused(): void {
     this.#sent -= 1;
   }
 
   /**
-   * Revokes them all, and sees that the server knows them no more.
-   * @returns how many there were. @throws QuorateError `denied`, `server-error`; `lease-unrevoked` when one lives on.
+   * Revokes all test tokens and verifies that they no longer exist.
+   * @returns the number of tokens.
+   * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if one remains valid.
    */
   async end(): Promise<number> {
     if (this.#sent > this.#accessors.size) for (const one of await this.#findLost()) this.add(one);
@@ -70,7 +71,7 @@ export class TestTokenRevoker {
     return found;
   }
 
-  /** Undefined for a token that has ended. */
+  /** Returns a token's metadata, or undefined if the token has expired or was revoked. */
   async #metadataOf(accessor: string): Promise<ResponseFields | undefined> {
     const [method, path] = apiCall('tokenLookupAccessor');
     const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });

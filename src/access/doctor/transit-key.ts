@@ -23,8 +23,8 @@ import {
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 
 /**
- * A key of the transit engine: with the login that `quorate exec` gives for it, what it encrypts can be decrypted, and what
- * it signs verified. Nothing is kept of that.
+ * Checks a transit key with the token that `quorate exec` would get: encrypts and decrypts, or signs and verifies, a
+ * throwaway value.
  */
 export async function checkTransitKey(
   request: AuthRoleDiagnosticsRequest,
@@ -42,7 +42,7 @@ export async function checkTransitKey(
     missing.push(...changes.filter(({ state }) => state === 'new'));
     return compareWithSetupFile(request, [], changes);
   });
-  // Otherwise a server may make the key that is asked for.
+  // Using a missing key could make the server create it.
   if (signal.aborted || missing.length > 0) return setup;
   const found: Finding[] = [...setup];
   const token = await logIn(request, key, found);
@@ -59,7 +59,7 @@ export async function checkTransitKey(
 
 const REVOKE_TIMEOUT_MS = 10_000;
 
-/** As `quorate exec --transit` does it. Undefined where this machine or login may not. */
+/** Creates a token as `quorate exec --transit` does. Returns undefined if this machine or token is not allowed to. */
 async function logIn(
   { session }: AuthRoleDiagnosticsRequest,
   { mount, name }: TransitKeyConfig,
@@ -68,7 +68,7 @@ async function logIn(
   let token: TransitToken | undefined;
   const make = async (): Promise<readonly Finding[]> => {
     try {
-      // Without a signal: the token can be revoked only once its reply has arrived.
+      // No signal is passed: the token can be revoked only after the response has arrived.
       token = await createTransitToken(session, mount, name, TEST_CREDENTIAL_TTL_SECONDS * 1000, {});
       return [okFinding('login', 'the server issued a token restricted to this transit key')];
     } catch (error) {

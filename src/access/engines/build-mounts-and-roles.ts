@@ -11,7 +11,10 @@ export const buildMountResource = (
   kind: 'mount',
 });
 
-/** What a PKI engine says in certificates, and its roles. All that could widen a role is named, so that it is compared. */
+/**
+ * Builds a PKI engine's URL settings and roles. Every field that could widen a role is set explicitly, so that it is
+ * compared.
+ */
 export function buildPkiResources(
   { mount, urls, roles }: PkiEngineConfig,
   flavour: ServerProduct,
@@ -25,7 +28,7 @@ export function buildPkiResources(
             issuing_certificates: urls.issuer,
             ocsp_servers: urls.ocsp,
           }),
-          // Verifiers refuse a list that has expired, and without this a server renews it only when it revokes something.
+          // Verifiers reject an expired CRL, and without this a server rebuilds the CRL only on a revocation.
           createVaultResource(`${mount}/config/crl`, { auto_rebuild: true }),
         ]),
     ...roles.map((one) =>
@@ -70,7 +73,7 @@ export const buildSshRoleResources = ({ mount, roles }: SshEngineConfig): readon
       allow_host_certificates: false,
       allowed_users: principals.join(','),
       allowed_users_template: false,
-      // Whom a request is for that does not say it.
+      // The principal for requests that name none.
       default_user: principals.length === 1 ? principals[0] : '',
       default_user_template: false,
       allowed_extensions: extensions.join(','),

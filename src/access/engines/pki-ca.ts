@@ -18,7 +18,7 @@ import type { PkiEngineConfig } from './schema.ts';
 
 export interface PkiCaPlan {
   readonly changes: readonly ResourceChange[];
-  /** What people have to do before the engine can issue certificates. */
+  /** The manual step required before the engine can issue certificates. */
   readonly waiting?: string;
 }
 
@@ -31,8 +31,8 @@ interface PkiCaContext {
 const KEY = { key_name: QUORATE_ISSUER_NAME, key_type: 'ec', key_bits: 256 } as const;
 
 /**
- * The authority of a PKI engine. One that is there is never replaced by one with another key.
- * @param setupFile paths in it start from its folder.
+ * Plans a PKI engine's CA. An existing CA is never replaced by one with a different key.
+ * @param setupFile path of the setup file; paths in the file are relative to its folder.
  * @throws QuorateError `preflight-failed`, `file-exists`, `file-invalid`; `denied`, `server-error`.
  */
 export async function planPkiCa(
@@ -94,7 +94,7 @@ function planRootCa(
   });
 }
 
-/** The key, then the request for it. Where a request is lost, there is another for the same key. */
+/** Plans the intermediate CA's key and CSR. A lost CSR is generated again for the same key. */
 function planIntermediateCsr(
   { session, mount, name }: PkiCaContext,
   { path: file, shown }: { readonly path: string; readonly shown: string },
@@ -140,7 +140,7 @@ function planIntermediateCsr(
   return [hasKey ? createUnchangedPlanEntry(making) : key, isWritten ? createUnchangedPlanEntry(asking) : request];
 }
 
-/** The signed certificate with those above it, and that it is the one to sign with. */
+/** Plans to import the signed certificate with its chain and make it the default issuer. */
 function planCaImport(
   { session, mount }: PkiCaContext,
   own: X509Certificate,
@@ -184,7 +184,10 @@ function planCaImport(
 const shown = ({ subject, validToDate }: X509Certificate): string =>
   `${subject.replaceAll('\n', ', ')}, expires ${validToDate.toISOString().slice(0, 10)}`;
 
-/** The certificates of a file; none where there is no such file. @throws QuorateError `file-invalid`. */
+/**
+ * Reads the certificates in a file. A missing file yields none.
+ * @throws QuorateError `file-invalid`.
+ */
 export async function readSignedCertificates(file: string): Promise<readonly X509Certificate[]> {
   let found: readonly string[];
   try {
@@ -196,7 +199,7 @@ export async function readSignedCertificates(file: string): Promise<readonly X50
   try {
     if (found.length > 0) return found.map((pem) => new X509Certificate(pem));
   } catch {
-    // Said below.
+    // Reported below.
   }
   throw new QuorateError('file-invalid', `${file} contains no certificate, or a malformed one`);
 }

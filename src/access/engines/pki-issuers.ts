@@ -3,15 +3,18 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { QUORATE_ISSUER_NAME } from './setup-plan-helpers.ts';
 
-/** A certificate of an authority, in a PKI engine. */
+/** A CA certificate in a PKI engine. */
 export interface PkiIssuer {
   readonly id: string;
-  /** Empty where the engine does not have its key. */
+  /** Empty if the engine does not hold the private key. */
   readonly keyId: string;
   readonly certificate: X509Certificate;
 }
 
-/** What a PKI engine signs with; undefined also where there is no engine yet. @throws as requests do. */
+/**
+ * Reads a PKI engine's default issuer. Returns undefined if there is no issuer or no engine.
+ * @throws as requests do.
+ */
 export async function readDefaultIssuer(
   session: PeerSession,
   mount: string,
@@ -51,10 +54,10 @@ async function readIssuer(
   };
 }
 
-/** The key that quorate has made in a PKI engine. */
+/** The CA key that quorate generated in a PKI engine. */
 export interface ManagedPkiCaKey {
   readonly id: string;
-  /** Whether a certificate is for it. */
+  /** Reports whether a certificate is for this key. */
   readonly isOf: (certificate: X509Certificate) => boolean;
 }
 
@@ -73,7 +76,7 @@ export async function findManagedPkiCaKey(
   return undefined;
 }
 
-/** RFC 5280, 4.2.1.2 (1): of the public key's bits alone, which for a key on P-256 are the last 65 bytes. */
+/** Computes the key ID of RFC 5280, 4.2.1.2 (1): the SHA-1 of the public key bits, the last 65 bytes for P-256. */
 const computeSubjectKeyId = ({ publicKey }: X509Certificate): string =>
   createHash('sha1')
     .update(publicKey.export({ type: 'spki', format: 'der' }).subarray(-65))

@@ -9,19 +9,22 @@ import { planPkiCa } from './pki-ca.ts';
 
 interface EngineOptions {
   readonly flavour: ServerProduct;
-  /** Is given the public key of an SSH authority, once it is made. */
+  /** Called with an SSH CA's public key after the CA is created. */
   readonly tell: (mount: string, publicKey: string) => void;
   readonly signal: AbortSignal;
 }
 
 interface EngineChanges {
-  /** In the order in which they are made. */
+  /** The changes in the order in which they are applied. */
   readonly changes: readonly ResourceChange[];
-  /** What people have to do before all engines can issue certificates. */
+  /** Manual steps required before all engines can issue certificates. */
   readonly waiting: readonly string[];
 }
 
-/** What the engines of a file need. @throws as `diffResources` and `planPkiCa`. */
+/**
+ * Plans the changes to a setup file's secrets engines.
+ * @throws as `diffResources` and `planPkiCa`.
+ */
 export async function planSecretsEngineChanges(
   session: PeerSession,
   { setup, file }: LoadedAccessSetupFile,

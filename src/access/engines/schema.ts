@@ -16,7 +16,7 @@ const roles = <const S extends v.GenericSchema<unknown, { readonly name: string 
     v.check((all) => hasUniqueNames(all.map((one) => one.name)), 'two roles have the same name'),
   );
 
-/** The common name of a certificate has 64 characters at most (RFC 5280, appendix A). */
+/** A certificate's common name has at most 64 characters (RFC 5280, appendix A). */
 const title = v.pipe(
   v.string(),
   v.regex(/^[\p{L}\p{N}][\p{L}\p{N} ._-]{0,63}$/u, 'up to 64 letters, digits and spaces'),
@@ -25,27 +25,27 @@ const title = v.pipe(
 const authority = v.pipe(
   v.strictObject({
     'name': title,
-    /** Where the request for the root is written, and where what the root made of it is found. */
+    /** The file to write the CSR to, and the file to read the certificate signed by the root CA from. */
     'request': v.optional(text),
     'certificate': v.optional(text),
-    /** How long a root lasts that is made on the server. */
+    /** Lifetime of a root CA generated on the server. */
     'self-signed': v.optional(durationSecondsSchema),
   }),
   v.check(
     (one) => (one['self-signed'] === undefined) === (one.request !== undefined && one.certificate !== undefined),
-    'set either request and certificate (the CSR and certificate files, for an external root CA) or self-signed',
+    "set either both 'request' and 'certificate' (the CSR and certificate files, for an external root CA) or 'self-signed'",
   ),
   v.check(
     (one) => one.request === undefined || one.request !== one.certificate,
-    'request and certificate must be different files',
+    "the settings 'request' (CSR file) and 'certificate' must name different files",
   ),
 );
 
-/** A PKI engine, for `quorate exec --cert`, and for keys that are certificates. */
+/** A PKI engine, for `quorate exec --cert` and for API keys that are certificates. */
 const certificates = v.strictObject({
   mount: v.optional(resourceNameSchema, 'pki'),
   authority,
-  /** Where verifiers find revocations and the authority's own certificate; they are in each certificate. */
+  /** URLs of the revocation data and the CA certificate, embedded in each issued certificate. */
   urls: v.optional(v.strictObject({ crl: urls, issuer: urls, ocsp: urls })),
   roles: v.optional(
     roles(
@@ -55,7 +55,7 @@ const certificates = v.strictObject({
         'subdomains': v.optional(v.boolean(), false),
         'ip-addresses': v.optional(v.boolean(), false),
         'key': v.optional(v.picklist(['ec', 'rsa'], 'ec or rsa'), 'ec'),
-        /** At most. */
+        /** Maximum TTL. */
         'ttl': durationSecondsSchema,
       }),
     ),
@@ -71,7 +71,7 @@ const ssh = v.strictObject({
     roles(
       v.strictObject({
         name: resourceNameSchema,
-        /** Users on the servers. */
+        /** User names on the SSH servers. */
         principals: v.pipe(
           v.array(v.pipe(v.string(), v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/, 'a user name'))),
           v.minLength(1),
@@ -80,7 +80,7 @@ const ssh = v.strictObject({
           v.array(v.pipe(v.string(), v.regex(/^[a-z][a-zA-Z0-9@.-]*$/, 'an SSH extension such as permit-pty'))),
           ['permit-pty'],
         ),
-        /** At most. */
+        /** Maximum TTL. */
         ttl: durationSecondsSchema,
       }),
     ),
@@ -89,7 +89,7 @@ const ssh = v.strictObject({
 });
 export type SshEngineConfig = v.InferOutput<typeof ssh>;
 
-/** A key of the transit engine, which encrypts or signs for programs and never leaves the server. */
+/** A transit key, which encrypts or signs for programs and never leaves the server. */
 const encryptionKey = v.strictObject({
   'name': resourceNameSchema,
   'mount': v.optional(resourceNameSchema, 'transit'),
@@ -100,14 +100,14 @@ const encryptionKey = v.strictObject({
     ),
     'aes256-gcm96',
   ),
-  /** The server makes a new version so often; what earlier ones have encrypted stays readable. */
+  /** Interval of automatic rotation. Data encrypted with earlier key versions stays readable. */
   'rotate-every': v.optional(v.pipe(durationSecondsSchema, v.minValue(3600, 'at least 1h'))),
-  /** How long a program can use it that `quorate exec --transit` has started, at most. */
+  /** Maximum time for which a program started by `quorate exec --transit` can use the key. */
   'login-ttl': v.optional(durationSecondsSchema, '24h'),
 });
 export type TransitKeyConfig = v.InferOutput<typeof encryptionKey>;
 
-/** The parts of a setup file about engines. */
+/** Schemas of the setup file's secrets engine sections. */
 export const secretsEngineSchemas = {
   'certificates': v.optional(v.array(certificates), []),
   'ssh': v.optional(v.array(ssh), []),
@@ -120,7 +120,7 @@ export const secretsEngineSchemas = {
   ),
 };
 
-/** Where the engines of a file are, each once. */
+/** Lists the mount paths of a file's engines. A transit mount shared by several keys appears once. */
 export const listEngineMounts = (setup: {
   readonly 'certificates': readonly PkiEngineConfig[];
   readonly 'ssh': readonly SshEngineConfig[];

@@ -4,12 +4,12 @@ import type { ResourceChange } from '../../vault/setup/diff.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
 
 /**
- * What the one authority of an engine is called that quorate makes. A server gives a name once: a request that is sent
- * again, as its reply was lost, makes no second authority.
+ * Name of the single CA that quorate creates in an engine. Servers keep names unique, so a request that is resent after
+ * a lost response cannot create a second CA.
  */
 export const QUORATE_ISSUER_NAME = 'quorate';
 
-/** Something that is made by more than writing what a file says. */
+/** A change that takes more than writing the file's data to a path. */
 interface CustomChangeSpec {
   readonly path: string;
   readonly lines: readonly string[];
@@ -36,8 +36,8 @@ export const createUnchangedPlanEntry = (path: string): ResourceChange => ({
 });
 
 /**
- * Sends a request that does nothing the second time, and looks at what has come of it.
- * @throws QuorateError as `refusal`, where it is not there afterwards; `outcome-unknown`.
+ * Sends an idempotent request and waits until its effect is visible.
+ * @throws QuorateError as `toResponseError`, if the request failed and had no effect; `outcome-unknown`.
  */
 export async function createResourceAndVerify(
   session: PeerSession,

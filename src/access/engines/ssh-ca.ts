@@ -13,18 +13,21 @@ import {
 interface SshAuthority {
   readonly mount: string;
   readonly flavour: ServerProduct;
-  /** Is given its public key, once it is made. */
+  /** Called with the CA's public key after the CA is created. */
   readonly tell: (publicKey: string) => void;
 }
 
-/** The key that signs SSH certificates. One that is there stays. @throws QuorateError `denied`, `server-error`. */
+/**
+ * Plans the SSH CA key. An existing key is kept.
+ * @throws QuorateError `denied`, `server-error`.
+ */
 export async function planSshCa(
   session: PeerSession,
   { mount, flavour, tell }: SshAuthority,
   signal: AbortSignal,
 ): Promise<ResourceChange> {
   const look = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
-  // OpenBao 2.7.2 makes another authority, and signs with that, each time it is asked by config/ca.
+  // On OpenBao 2.7.2, every write to config/ca creates another CA and signs with it from then on.
   const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
   if ((await look()) !== undefined) return createUnchangedPlanEntry(path);
   return createPlannedChangeWithCallback({
@@ -42,7 +45,10 @@ export async function planSshCa(
   });
 }
 
-/** Of the authority; undefined where there is none. @throws QuorateError `denied`, `server-error`. */
+/**
+ * Reads the SSH CA's public key, or undefined if there is no CA.
+ * @throws QuorateError `denied`, `server-error`.
+ */
 export async function readSshCaPublicKey(
   session: PeerSession,
   mount: string,

@@ -24,9 +24,9 @@ const rotation = (seconds: number): string =>
   seconds === 0 ? 'no automatic rotation' : `rotated every ${formatDuration(seconds)}`;
 
 /**
- * A key of the transit engine. One that is there keeps its type, and what is encrypted with it: only how often it is
- * rotated, and that it cannot be deleted, are brought to what the file says.
- * @throws QuorateError `preflight-failed` where it is of another type, or can leave the server, which cannot be undone.
+ * Plans a transit key. An existing key keeps its type and key material: only its rotation period is updated, and
+ * deletion is disallowed.
+ * @throws QuorateError `preflight-failed` if the key has another type or is exportable, which cannot be undone.
  */
 export async function planTransitKey(
   session: PeerSession,

@@ -3,27 +3,27 @@ import type { PolicyRule } from '../../vault/setup/resource.ts';
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
-/** What a program does with a key that signs, and with one that encrypts. A hash that is chosen is in the path. */
+/** Operations allowed with a signing key and with an encryption key. A chosen hash algorithm is part of the path. */
 const USES = { sign: ['sign', 'verify'], encrypt: ['encrypt', 'decrypt', 'rewrap'] } as const;
 
 export const isSigningKey = ({ type }: TransitKeyConfig): boolean => /^(?:ed25519|ecdsa)/.test(type);
 
-/** To use the key, and to keep the login by which that is done. */
+/** Builds the policy rules for using the key and renewing the token. */
 export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule[] {
   const { mount, name } = key;
   return [
     ...(isSigningKey(key) ? USES.sign : USES.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
     ...(isSigningKey(key) ? USES.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
-    // Its type, its versions and public keys.
+    // Exposes the key's type, versions and public keys.
     [`${mount}/keys/${name}`, 'read'],
     ['auth/token/renew-self', 'update'],
   ];
 }
 
 /**
- * The token role for `quorate exec --transit`. Whoever may make tokens by it has the key, and nothing else: no other
- * policy, and as an orphan none of the maker's identity, which a child would have. An orphan outlives its maker's login, and
- * is not bound to the maker's networks (OpenBao 2.7.2, Vault 1.14.0): so it has an end and networks of its own.
+ * Builds the token role for `quorate exec --transit`. Its tokens grant access to the key only: they have no other
+ * policy and, as orphans, do not inherit the creator's identity. An orphan outlives the creator's token and is not
+ * bound to the creator's networks (OpenBao 2.7.2, Vault 1.14.0), so the role sets its own maximum TTL and networks.
  */
 export function buildTransitTokenRole(
   setup: AccessSetupFile,
@@ -43,7 +43,7 @@ export function buildTransitTokenRole(
   };
 }
 
-/** Those of all roles of the file; none where one of them has none. */
+/** Returns the networks of all roles in the file, or an empty list if any role is unrestricted. */
 function collectRoleNetworks({ network, roles }: AccessSetupFile): readonly string[] {
   const all = roles.map((one) => one.network ?? network);
   if (all.length === 0) return network;

@@ -14,12 +14,12 @@ import {
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { listEngineMounts } from './schema.ts';
 
-/** The longest that a certificate of a PKI engine can last, its authority's included: servers allow 32 days by default. */
+/** Maximum lifetime of a PKI engine's certificates, including the CA's. The server's default is 32 days. */
 const PKI_MAX_LEASE_TTL_SECONDS = 10 * 365 * 86_400;
 
 const ENGINES = new Set(['pki', 'ssh', 'transit']);
 
-/** What an engine is made with, and nobody is held to afterwards. Its description says which file made it. */
+/** Returns an engine's initial settings, which are not checked for drift. The description identifies the setup file. */
 export function buildMountSettings(
   setup: AccessSetupFile,
   { path, kind, data }: VaultResource,
@@ -35,7 +35,7 @@ export function buildMountSettings(
   };
 }
 
-/** The engine of the file that a path is in, where another made it. */
+/** Returns the mount of the file's engine that `path` belongs to, if that engine was not created from this file. */
 export async function findUnmanagedEngine(
   session: PeerSession,
   setup: AccessSetupFile,
@@ -50,7 +50,7 @@ export async function findUnmanagedEngine(
   return live?.['description'] === apiKeyAdminPolicyName(setup) ? undefined : mount;
 }
 
-/** Roles that the file has no more, in engines that it made. The engines stay, and so do their authorities. */
+/** Finds roles removed from the file, in engines that the file created. The engines and their CAs are kept. */
 export async function findObsoleteEngineRoles(
   session: PeerSession,
   setup: AccessSetupFile,
@@ -63,7 +63,7 @@ export async function findObsoleteEngineRoles(
     ...listCertAuthRolesWithPkiIssuer(setup).map((role) => pkiSigningRolePath(setup, role)),
   ]);
   const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
-    // Who sets up logins alone need not be allowed to see engines.
+    // A token that sets up only auth roles need not be allowed to list mounts.
     if (wanted.size === 0 && isQuorateError(error, 'denied')) return null;
     throw error;
   });
@@ -80,7 +80,7 @@ export async function findObsoleteEngineRoles(
   return left;
 }
 
-/** The logins for keys that the file has no more, known by their policies. The keys stay. */
+/** Finds the token roles and policies of transit keys removed from the file, by policy header. The keys are kept. */
 export async function findObsoleteTransitTokenRoles(
   session: PeerSession,
   setup: AccessSetupFile,

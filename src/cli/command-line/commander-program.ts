@@ -9,17 +9,17 @@ import {
 } from '../command.ts';
 import type { ProcessIo } from '../command-context.ts';
 
-/** What becomes of a command line while commander reads it. */
+/** Callbacks invoked while commander parses a command line. */
 interface ParserHooks {
-  /** Where help is printed that commander prints in place of an error. */
+  /** The stream for help that commander prints instead of an error. */
   readonly help: NodeJS.WriteStream;
-  /** Called for each name that leads to a verb, before the words after it are read. */
+  /** Called for each command or group name, before the following words are parsed. */
   readonly found: (name: string, entry: CommandTableEntry, verb: Program) => void;
-  /** @param repeated the options that take one value, and were given different ones. */
+  /** @param repeated the single-value options that were given different values. */
   readonly run: (command: Command, given: ParsedArguments, repeated: readonly string[]) => Promise<void>;
 }
 
-/** commander's program for the table of commands. A verb is loaded when its name was read. */
+/** Builds the commander program for the command table. A command is loaded only when its name is parsed. */
 export function buildCommanderProgram(
   table: Readonly<Record<string, CommandTableEntry>>,
   version: string,
@@ -33,7 +33,7 @@ export function buildCommanderProgram(
         'Every command also takes --format table|json|yaml and --config FILE.',
     )
     .version(`quorate ${version}`, '-V, --version', 'print the version')
-    // A name is followed by the options of what it names, and after -- by those of another program.
+    // Options belong to the command name before them, or after -- to another program.
     .enablePositionalOptions()
     .exitOverride()
     .configureOutput({
@@ -85,7 +85,7 @@ function describe(verb: Program, command: Command, reader: ParserHooks): void {
   verb.action(() => reader.run(command, { args: verb.args, values: readOptionValues(verb, command) }, [...repeated]));
 }
 
-/** All but those that a command has itself, in its own way. */
+/** Adds the common options, except those that the command defines itself. */
 function addCommonOptions(verb: Program): void {
   for (const [name, spec] of Object.entries(COMMON_OPTIONS)) {
     if (!verb.options.some(({ long }) => long === `--${name}`)) verb.addOption(buildOption(name, spec).hideHelp());
@@ -103,12 +103,12 @@ function buildOption(name: string, spec: OptionSpec): Option {
   return option;
 }
 
-/** By long name, as commands declare them; commander would turn them into camel case. */
+/** Returns option values by long name, as commands declare them, rather than in commander's camel case. */
 function readOptionValues(verb: Program, command: Command): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (const option of verb.options) {
     const key = option.attributeName();
-    // Those of every command may also stand before its name.
+    // Common options may also precede the command name.
     for (let at: Program | null = verb; at !== null; at = at.parent) {
       const value: unknown = at.getOptionValue(key);
       if (value === undefined) continue;

@@ -18,8 +18,8 @@ const HISTORY_ADVICE =
   'Enter shares at the hidden prompt or with --share-file.';
 
 /**
- * Refuses, without repeating it, a share or a token in the place of something else, which errors, titles and records
- * would show. `others` counts the arguments after --, which are not checked if they are another program's.
+ * Rejects a share or token given as an argument, without printing it; errors, titles and records would otherwise show
+ * it. `others` counts the arguments after --, which are not checked if they belong to another program.
  * @throws QuorateError `usage`.
  */
 export function assertNoSecretArguments(

@@ -1,10 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 
-/**
- * What people type who know `bao` and `vault`, and what does that here: the words after `quorate`, or a sentence where
- * quorate has nothing of the kind.
- */
+/** Maps `bao` and `vault` commands to the command to use instead, and a description of that command. */
 const VAULT_COMMAND_EQUIVALENTS: Readonly<Record<string, readonly [instead: string, meaning: string]>> = {
   'operator init': ['quorate init', 'initialises a new cluster'],
   'operator unseal': ['quorate unseal', 'unseals every sealed peer'],
@@ -32,7 +29,7 @@ const VAULT_COMMAND_EQUIVALENTS: Readonly<Record<string, readonly [instead: stri
   'server': ['bao server', 'starts a server; quorate rehearse starts a temporary cluster'],
 };
 
-/** They may also stand without `operator`. */
+/** Subcommands that are also recognised without `operator`. */
 const OPERATOR_SUBCOMMANDS = [
   'rekey',
   'rotate-keys',
@@ -44,13 +41,13 @@ const OPERATOR_SUBCOMMANDS = [
   'raft',
 ];
 
-/** Commands of `bao` and `vault` for which quorate has nothing. */
+/** Commands of `bao` and `vault` that have no quorate equivalent. */
 const VAULT_ONLY_COMMANDS = [
   ...['agent', 'audit', 'auth', 'delete', 'events', 'kv', 'list', 'monitor', 'namespace', 'patch', 'path-help', 'pki'],
   ...['plugin', 'policy', 'print', 'proxy', 'secrets', 'token', 'transit', 'unwrap', 'version-history', 'write'],
 ];
 
-/** The refusal of a command of `bao` and `vault` that quorate does not know by that name, and what does the same. */
+/** Returns the usage error for a `bao` or `vault` command that quorate lacks, with the equivalent as its hint. */
 export function suggestEquivalentOfVaultCommand(argv: readonly string[]): QuorateError | undefined {
   const [first = '', second = ''] = argv.filter((word) => !word.startsWith('-'));
   const name = OPERATOR_SUBCOMMANDS.includes(first) ? `operator ${first}` : first;

@@ -1,12 +1,12 @@
 /*
- * What each shell runs at the Tab key. Each asks `quorate completion complete -- WORDS`, which prints a line for each
- * candidate (value, tab, description) and at last `:0` where file names belong and `:4` where they do not. File names are
- * left to the shell itself, which knows how to write them. Words are handed over as they are typed, never run.
+ * Shell completion scripts. Each runs `quorate completion complete -- WORDS`, which prints one line per candidate (value,
+ * tab, description), then `:0` if file names apply or `:4` if not. The shell completes file names itself, because it
+ * knows how to quote them. Words are passed as typed and never evaluated.
  */
 
 /**
- * bash gives the words broken at `=` and `:`, so they are joined again; and it replaces only what follows the last of
- * these. Nothing of the package bash-completion is used.
+ * bash splits words at `=` and `:`, so the script joins them again; bash also replaces only the text after the last of
+ * these characters. The script does not need the bash-completion package.
  */
 const bash = `# bash completion for quorate
 _quorate() {

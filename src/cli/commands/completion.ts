@@ -3,14 +3,14 @@ import { type Command, COMMON_OPTIONS, defineCommand, type OptionSpec, type Comm
 
 type Table = Readonly<Record<string, CommandTableEntry>>;
 
-/** What the shell offers for one word. Where there is nothing to offer and `files` is set, it offers file names. */
+/** Completion candidates for one word. If there are none and `files` is set, the shell offers file names. */
 interface Candidates {
   readonly values: readonly { readonly value: string; readonly description: string }[];
   readonly files: boolean;
 }
 
 const SHELLS = ['bash', 'zsh', 'fish', 'powershell'];
-/** What the shells' scripts send before the words, and what they understand at the end of the answer. */
+/** The word that completion scripts send first, and the directives that end the response. */
 const REQUEST = 'complete';
 const OFFER_FILES = 0;
 const OFFER_NO_FILES = 4;
@@ -20,7 +20,7 @@ const GLOBAL_OPTIONS: Readonly<Record<string, OptionSpec>> = {
   help: { description: 'show help and examples' },
 };
 
-/** The `completion` command, which prints the script for a shell, and answers when that script asks. */
+/** Creates the `completion` command, which prints a shell's script and answers that script's requests. */
 export function createCompletionCommand(table: Table): Command {
   return defineCommand({
     arguments: [
@@ -50,7 +50,7 @@ export function createCompletionCommand(table: Table): Command {
       const { COMPLETION_SCRIPTS } = await import('./completion-scripts.ts');
       const text = COMPLETION_SCRIPTS[shell];
       if (text !== undefined) {
-        // Also where BAO_FORMAT is json.
+        // Write plain text even if BAO_FORMAT is json.
         process.stdout.write(`${text}\n`);
         return undefined;
       }
@@ -62,7 +62,7 @@ export function createCompletionCommand(table: Table): Command {
   });
 }
 
-/** The candidates for the last of `words` (what follows `quorate`, the last one perhaps empty). */
+/** Returns the candidates for the last of `words`, the words after `quorate`. The last word may be empty. */
 export async function findCompletions(table: Table, words: readonly string[]): Promise<Candidates> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';

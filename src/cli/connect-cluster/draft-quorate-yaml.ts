@@ -15,22 +15,26 @@ import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { parseCertificatePin } from '../../vault/http/tls.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** A `quorate.yaml` that is still to be written, and clusters that it does not describe yet. */
+/** A `quorate.yaml` that is about to be written, with access to clusters that it does not contain yet. */
 export interface ConfigDraft {
-  /** Where the file is, or is to be. */
+  /** The file's path. It need not exist yet. */
   readonly file: string;
   /**
-   * The servers at `choice.address`, else at the environment's, as the file would describe them, with absolute paths;
-   * undefined for none. @throws QuorateError `usage`, `environment-hostile`.
+   * Returns the config entry, with absolute paths, for the servers at `choice.address` or else the environment's
+   * address. Returns undefined if neither is set.
+   * @throws QuorateError `usage`, `environment-hostile`.
    */
   servers(choice: ClusterSelection): ClusterConfig | undefined;
-  /** The same for a cluster in Kubernetes. @throws QuorateError `usage`, `environment-hostile`. */
+  /**
+   * Returns the config entry for a cluster in Kubernetes.
+   * @throws QuorateError `usage`, `environment-hostile`.
+   */
   pods(kubernetes: KubernetesConfig, ca: string | undefined): ClusterConfig;
   /** Connects to a described cluster. Nothing is sent to its servers yet. @throws QuorateError as `connectCluster`. */
   cluster(name: string, described: ClusterConfig, login?: string): Promise<ConnectedCluster>;
 }
 
-/** @param keep told of every cluster, so that its connections end with the command. */
+/** @param keep called with every cluster, so that its connections are closed when the command ends. */
 export function createConfigDraft(
   env: Environment,
   cwd: string,
@@ -93,7 +97,7 @@ function describeTls(
   });
 }
 
-/** As `bao` takes it, in the form that quorate.yaml has. */
+/** Converts an address as `bao` accepts it to the form used in quorate.yaml. */
 function withScheme(address: string): string {
   return (/^[a-z]+:\/\//i.test(address) ? address : `https://${address}`).replace(/\/+$/, '');
 }

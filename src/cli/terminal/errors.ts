@@ -10,8 +10,8 @@ interface ErrorStreams {
 }
 
 /**
- * Prints an error for people on stderr (what failed, every fault, what to do) and, with `--format json`, as one object
- * on stdout. Anything that is not a QuorateError is a bug: its message is not printed, because nobody vouches for it.
+ * Prints an error with its details and hint on stderr and, with `--format json`, as one object on stdout. An unexpected
+ * error is reported as a bug without its message, which could contain anything.
  * @returns the exit status.
  */
 export async function reportError(error: unknown, argv: readonly string[], streams: ErrorStreams): Promise<number> {
@@ -26,7 +26,7 @@ export async function reportError(error: unknown, argv: readonly string[], strea
   } else {
     const lines = [
       ...wrapWithHangingIndent(`${bold('error')}  `, `${known.code}: ${known.message}`),
-      // A single one is the message already.
+      // A single detail is already part of the message.
       ...(known.faults.length === 1 && known.message.endsWith(known.faults[0]?.message ?? '-')
         ? []
         : known.faults
@@ -41,7 +41,7 @@ export async function reportError(error: unknown, argv: readonly string[], strea
   return known.exit;
 }
 
-/** The words for standard output that takes nothing more: a full disk behind it, say. */
+/** Formats an error from writing to standard output, such as a full disk. */
 export function formatStdoutError(error: Error): string {
   const { code, message, hint } = toFileError('standard output', error);
   return `error  ${code}: ${message}\n${hint === undefined ? '' : `hint   ${hint}\n`}`;
@@ -57,7 +57,7 @@ function asBug(error: unknown): QuorateError {
 }
 
 function wantsJson(argv: readonly string[], env: ErrorStreams['env']): boolean {
-  // What follows `--` is another program's.
+  // Arguments after `--` belong to another program.
   const own = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
   const index = own.indexOf('--format');
   if (index !== -1) return own[index + 1] === 'json';

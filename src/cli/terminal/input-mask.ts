@@ -6,17 +6,17 @@ import { expandPath, type ShellVariables } from './shell-path.ts';
 import type { ExpectedPromptInput } from './terminal.ts';
 
 /**
- * What of an answer may be seen. People paste shares, tokens and passwords one question too early or too late, so that
- * at every question what is typed is hidden until it is known to be none of these.
+ * Input masking. Users paste shares, tokens and passwords one prompt too early or too late, so every prompt masks its
+ * input until the input is known not to be a secret.
  */
 
-/** How much of a text, from its beginning on, is known to be no secret. */
+/** Returns the length of the prefix of `text` that is known not to be secret. */
 type SafePrefixMeasure = (text: string) => number;
 
-/** Too little to tell a name from the beginning of a share. */
+/** Shorter input cannot be distinguished from the start of a share. */
 const MIN_PREFIX_LENGTH = 3;
 
-/** What is known of an answer to a question that expects this. */
+/** Returns the function that measures how much of an answer is safe to show, given the expected input. */
 export function createVisibleInputLengthCheck(
   expected: ExpectedPromptInput,
   env: ShellVariables = {},
@@ -30,13 +30,13 @@ export function createVisibleInputLengthCheck(
   return (text) => (fits(text) ? text.length : 0);
 }
 
-/** `text` with a star in place of every character that is not known. Its length stays, as the cursor's place needs it. */
+/** Replaces each character after the safe prefix with an asterisk. The length is kept, for cursor positioning. */
 export function maskInput(text: string, known: SafePrefixMeasure): string {
   const seen = Math.min(known(text), text.length);
   return `${text.slice(0, seen)}${'*'.repeat(text.length - seen)}`;
 }
 
-/** The part of a path that leads to an existing file, read literally or as a shell would. */
+/** Measures the prefix of a path that leads to an existing file, read literally or as a shell would. */
 function shellPathFrom(folder: string, env: ShellVariables): SafePrefixMeasure {
   const literal = pathFrom(folder);
   const leadsToFile = (text: string): boolean => {
@@ -49,7 +49,7 @@ function shellPathFrom(folder: string, env: ShellVariables): SafePrefixMeasure {
   };
 }
 
-/** As much as leads to something that is there. */
+/** Measures the prefix of a literal path that leads to an existing file or folder. */
 function pathFrom(folder: string): SafePrefixMeasure {
   const listed = new Map<string, readonly string[]>();
   const namesIn = (place: string): readonly string[] => {
@@ -75,14 +75,14 @@ function pathFrom(folder: string): SafePrefixMeasure {
   };
 }
 
-/** Of names, places and words: small letters after at most one capital, an abbreviation, or a short number. */
+/** A part of a name or word: lowercase letters after at most one capital, an abbreviation, or a short number. */
 const PART = String.raw`(?:\p{Lu}?[\p{Ll}\p{Lo}\p{M}]*|\p{Lu}{1,4}|\d{1,3})`;
-/** Parts of random text are longer, or have no signs between them. A longer number could be a PIN. */
+/** Random text has longer parts, or no separators between them. A longer number could be a PIN. */
 const WORD = new RegExp(String.raw`^\p{P}*${PART}(?:[-./_:'’]${PART})*\p{P}*$`, 'u');
 const DATE = /^\d{1,4}(?:[-:./]\d{0,4})+[\p{P}TZ]*$/u;
 const MAX_WORD_PART_LENGTH = 24;
 
-/** Up to the first word that could be a part of a secret. */
+/** Returns the length up to the first word that could be part of a secret. */
 function plainWords(text: string): number {
   for (const { 0: word, index } of text.matchAll(/\S+/g)) {
     const isShort = word.split(/[-./_:'’]/).every((part) => part.length <= MAX_WORD_PART_LENGTH);
@@ -94,14 +94,14 @@ function plainWords(text: string): number {
 const MIN_PASSWORD_LENGTH = 8;
 const WORDS_IN_IT = /\p{Lu}?\p{Ll}{3,}/gu;
 
-/** One word of capitals, small letters and digits in no order, as password managers make them. */
+/** Reports whether `text` is one word of randomly mixed letters and digits, as password managers generate. */
 export function looksLikePassword(text: string): boolean {
   if (text.length < MIN_PASSWORD_LENGTH || /[\s/]/.test(text)) return false;
   if (![/\p{Lu}/u, /\p{Ll}/u, /\d/].every((one) => one.test(text))) return false;
   return text.replaceAll(WORDS_IN_IT, '').length * 2 >= text.length;
 }
 
-/** Knows again what was given at hidden questions, without keeping it. */
+/** Recognises answers given at hidden prompts without storing them. */
 interface HiddenAnswerHistory {
   add(text: string): void;
   has(text: string): boolean;
@@ -119,7 +119,7 @@ export function createEnteredSecretHistory(): HiddenAnswerHistory {
   };
 }
 
-/** Why an answer in free words is not taken at once: it may be a secret that went astray. */
+/** Returns the reason to reject a free-text answer that may be a misplaced secret. */
 export function checkPromptAnswerForSecret(text: string, hidden: HiddenAnswerHistory): string | undefined {
   if (hidden.has(text))
     return 'Not accepted: that is a secret you entered at an earlier hidden prompt. Answer this question instead.';

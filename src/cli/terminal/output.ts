@@ -2,7 +2,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { wrapWithHangingIndent } from '../../core/text-layout.ts';
 import type { OutputFormat, CommandOutput, TextColours } from './terminal.ts';
 
-/** The streams and settings that decide how results and talk look. */
+/** The streams and settings that control how results and messages are printed. */
 interface OutputSettings {
   readonly format: OutputFormat;
   readonly stdout: NodeJS.WriteStream;
@@ -27,12 +27,12 @@ export function isColourAllowed(stream: { readonly isTTY?: boolean }, env: Outpu
   return stream.isTTY === true && env['TERM'] !== 'dumb';
 }
 
-/** Makes the output of one command. chalk is loaded only when colour is on, ora only when a spinner turns. */
+/** Creates a command's output. chalk is loaded only if colour is on, and ora only when a spinner is shown. */
 export async function createOutput(settings: OutputSettings): Promise<CommandOutput> {
   const { format, stderr, env } = settings;
   const colour = isColourAllowed(stderr, env) && (format !== 'table' || isColourAllowed(settings.stdout, env));
   const paint = colour ? await colours() : PLAIN;
-  // Some terminals tell a width of 0, such as a serial console: a spinner would clear lines there without an end.
+  // Some terminals, such as serial consoles, report a width of 0. A spinner would clear lines there endlessly.
   const spinning = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
   const toYaml = format === 'yaml' ? (await import('../../core/documents/yaml.ts')).renderYaml : String;
   const say = (line = ''): void => void stderr.write(`${line}\n`);
@@ -41,14 +41,14 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
     paint,
     say,
     warn: (line) => {
-      // Whole in a log.
+      // Without a terminal, keep the warning on one line for logs.
       const word = `${paint.warn('warning')}  `;
       for (const one of stderr.isTTY ? wrapWithHangingIndent(word, line) : [`${word}${line}`]) say(one);
     },
     result: (value, table) => {
-      // Opened by who has a result: looking at a stream opens it, which takes time.
+      // Access stdout only when there is a result: accessing the stream opens it, which takes time.
       const { stdout } = settings;
-      // Some terminals tell a width of 0.
+      // Some terminals report a width of 0.
       const width = (): number => (stdout.isTTY ? stdout.columns || 80 : Infinity);
       stdout.write(render(format, value, () => table(width()), toYaml));
     },
@@ -106,7 +106,7 @@ async function spin<T>(
   work: (update: (text: string) => void) => Promise<T>,
 ): Promise<T> {
   const { default: ora } = await import('ora');
-  // discardStdin would put the terminal into raw mode under a prompt that follows at once.
+  // discardStdin would put the terminal into raw mode during a prompt that follows immediately.
   const spinner = ora({ text: title, stream, discardStdin: false }).start();
   try {
     return await work((text) => {

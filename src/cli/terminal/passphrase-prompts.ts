@@ -38,7 +38,9 @@ export function showRecoverableError({ output }: Pick<Terminal, 'output'>, error
   for (const line of wrapLines(error.hint ?? '', 80, '  ')) output.say(output.paint.dim(line));
 }
 
-/** Repeats `work` after a slip if the person agrees. It never repeats by itself: a card locks after a few wrong PINs. */
+/**
+ * Repeats `work` after a user error if the user agrees. It never retries unasked: a card locks after a few wrong PINs.
+ */
 export async function retryIfUserConfirms<T>(
   terminal: Terminal,
   isSlip: (error: QuorateError) => boolean,

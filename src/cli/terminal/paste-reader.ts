@@ -1,17 +1,17 @@
-/** More than any line that people hand each other; what is longer is no such line. */
+/** Limit for a pasted line, well above the length of any valid one. */
 const MAX_LINE_LENGTH = 1 << 20;
 const CTRL_D = 4;
-/** What terminals put around a paste, where a program has asked for it. */
+/** The markers that terminals put around a paste in bracketed paste mode. */
 const BRACKETED_PASTE_MARKERS = /\x1b\[20[01]~/g;
 
 /**
- * Lines that are pasted while other work goes on. They are not shown, and may be longer than the 4096 characters that
- * a terminal's own line editing keeps. The terminal must be in raw mode.
+ * Reads lines pasted while other work is in progress. They are not echoed, and may exceed the 4096 characters that a
+ * terminal's line editing keeps. The terminal must be in raw mode.
  */
 export interface PasteReader {
-  /** The next line; undefined when none came within `patience` milliseconds, null once Ctrl-D was pressed. */
+  /** Returns the next line, undefined if none arrives within `patience` milliseconds, or null after Ctrl-D. */
   next(patience: number, signal: AbortSignal): Promise<string | undefined | null>;
-  /** Somebody else reads the terminal now; half a line is dropped. */
+  /** Releases the terminal to another reader and drops any partial line. */
   stop(): void;
 }
 

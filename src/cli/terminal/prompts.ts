@@ -16,7 +16,7 @@ import {
 } from './input-mask.ts';
 import { wrapPromptMessage } from './wrap-prompt.ts';
 
-/** Where questions are asked: stdin is read, and stderr written so that stdout stays the result's. */
+/** The streams for prompts. Prompts are written to stderr, so that stdout carries only the result. */
 interface PromptStreams {
   readonly stdin: NodeJS.ReadStream;
   readonly stderr: NodeJS.WriteStream;
@@ -33,8 +33,8 @@ const YES_OR_NO = ['yes', 'no'];
 const NO_SUCH_FILE = 'That file does not exist. Type its path again, or drag the file here.';
 
 /**
- * Prompts by inquirer, loaded with the first question. inquirer prints control codes into pipes (observed on
- * 14.2.5), so without a terminal on both ends nothing is asked and `terminal-needed` is thrown.
+ * Creates the prompts. inquirer is loaded at the first prompt. It prints control codes into pipes (observed on 14.2.5),
+ * so prompts throw `terminal-needed` unless both stdin and stderr are terminals.
  */
 export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams): Prompts {
   const interactive = stdin.isTTY && stderr.isTTY;
@@ -82,7 +82,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     }
   }
 
-  /** A question whose answer is seen, save what may be a secret. `final` is what stands there once it is given. */
+  /** Builds a question that echoes its input, masking possible secrets. `final` formats the submitted answer. */
   function visible(
     message: string,
     expected: ExpectedPromptInput,
@@ -101,7 +101,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     return {
       type: 'input',
       message,
-      // What was not taken need not be deleted star by star.
+      // Clear rejected input, so that the user need not delete it character by character.
       ...(expected === 'words' || 'path' in expected ? { theme: { validationFailureMode: 'clear' } } : {}),
       validate: (text: string) => (expected === 'words' ? doubt(text) : undefined) ?? check(text),
       transformer: (text: string, { isFinal }: { readonly isFinal: boolean }) =>
@@ -130,7 +130,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       if (interactive) hush.set(on);
     },
     secret: async (message, options) => {
-      // toggleMask would let Ctrl-T show the secret; the mask's length is that of the secret, which everybody in the room knows.
+      // toggleMask would let Ctrl-T show the secret. The mask reveals only the length, which all participants know.
       const answer = await ask({ type: 'password', message, toggleMask: false, mask: '*' }, options);
       hidden.add(String(answer));
       return Secret.fromText(String(answer));
@@ -142,7 +142,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
         folder === undefined ? undefined : resolveUserEnteredPath(text, folder, env);
       const question = visible(message, expects, (text) => {
         const path = findPath(text);
-        // A share that is pasted in place of its file is left to the caller.
+        // The caller handles a share that was pasted instead of its file name.
         if (folder !== undefined && path === undefined && text.trim() !== '' && !mayContainSecret(text))
           return NO_SUCH_FILE;
         return check?.(path ?? text) ?? true;
@@ -151,7 +151,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       return findPath(answer) ?? answer.trim();
     },
     confirm: async (message, options) => {
-      // inquirer's own question of this kind shows whatever is typed.
+      // inquirer's own confirm prompt would echo whatever is typed.
       const check = (text: string): true | string =>
         YES_OR_NO.some((one) => one.startsWith(text.trim().toLowerCase())) || 'Answer yes or no.';
       const isYes = (text: string): boolean => /^\s*y/i.test(text);
@@ -193,8 +193,8 @@ function eraseOnAbort(module: PromptModule, type: string, signal: AbortSignal): 
 }
 
 /**
- * A terminal that is gone (its window was closed) cannot be set back from raw mode. Node tells that by an error event,
- * and readline, to whose own error event nobody can listen, would end the process in the middle of its cleaning up.
+ * Suppresses the error event from resetting raw mode on a terminal whose window was closed. readline would re-emit it
+ * where no listener can be attached, ending the process in the middle of cleanup.
  */
 function ignoreClosedTerminalErrors(stdin: NodeJS.ReadStream): void {
   const emit = stdin.emit.bind(stdin) as (event: string | symbol, ...args: unknown[]) => boolean;
@@ -206,20 +206,20 @@ function ignoreClosedTerminalErrors(stdin: NodeJS.ReadStream): void {
 }
 
 interface InputCloseWatcher {
-  /** Aborted when readline has closed, by Ctrl-D or the end of the terminal. */
+  /** Aborted when readline closes, on Ctrl-D or when the terminal is closed. */
   readonly signal: AbortSignal;
   begin(): void;
   stop(): void;
 }
 
 /**
- * A prompt whose readline has closed never settles (inquirer 14.2.5): with nothing left to wait for, the process would
- * end then and there, as if all were well. All that is to be seen of it is that the input is paused.
+ * Detects that readline has closed, which shows only as the input being paused. The prompt then never settles (inquirer
+ * 14.2.5), and the process would exit as if it had succeeded.
  */
 function watchForInputClose(stdin: NodeJS.ReadStream): InputCloseWatcher {
   const left = new AbortController();
   let back = false;
-  // readline pauses after a Ctrl-Z, too, when somebody brings the command back, and leaves it to others to go on.
+  // readline also pauses when the command is continued after Ctrl-Z, and does not resume by itself.
   const continued = (): void => {
     back = true;
   };
@@ -253,7 +253,7 @@ function inMinutes(milliseconds: number): string {
 
 interface EchoSuppressor {
   set(on: boolean): void;
-  /** A question reads the terminal itself; the echo stays off until it does. */
+  /** Hands the terminal to a prompt. Echo stays off until the prompt reads it. */
   pause(): void;
   resume(): void;
 }
@@ -261,13 +261,13 @@ interface EchoSuppressor {
 const CTRL_C = 3;
 
 /**
- * Reads and drops what is typed, with the echo off. The terminal is set back when this is turned off, and by Node when
- * the process ends, however it ends short of SIGKILL.
+ * Reads and discards typed input with echo off. The terminal is restored when suppression is turned off, and by Node on
+ * any exit except SIGKILL.
  */
 function createEchoSuppressor(stdin: NodeJS.ReadStream): EchoSuppressor {
   let wanted = false;
   const drop = (typed: Uint8Array): void => {
-    // Raw mode: the terminal makes no signal of it.
+    // In raw mode, the terminal does not turn Ctrl-C into a signal.
     if (typed.includes(CTRL_C)) process.kill(process.pid, 'SIGINT');
   };
   const resume = (): void => {
@@ -275,7 +275,7 @@ function createEchoSuppressor(stdin: NodeJS.ReadStream): EchoSuppressor {
     stdin.setRawMode(true);
     stdin.on('data', drop);
     stdin.resume();
-    // It must not keep the process from ending.
+    // Reading must not keep the process alive.
     stdin.unref();
   };
   const pause = (): void => {

@@ -5,23 +5,24 @@ import { promisify } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 
-/** Where a command puts a secret that it was asked for: standard output, but never a terminal. */
+/** The destination of a requested secret: standard output or another descriptor, by default never a terminal. */
 export interface SecretOutput {
   /**
-   * Refuses early, before anybody is asked for a card: what was on a screen stays in its scroll-back, in recordings
-   * and in the eyes of whoever stood by. @throws QuorateError `terminal-refused`.
+   * Rejects a terminal early, before any prompt for a card. A displayed secret would be exposed to scrollback,
+   * recordings and bystanders.
+   * @throws QuorateError `terminal-refused`.
    */
   refuseTerminal(): void;
   /**
-   * Writes it without a stream, which would keep a copy.
-   * @throws QuorateError `terminal-refused`; `file-invalid` when whoever reads went away or the disk is full.
+   * Writes the secret without a stream, which would keep a copy.
+   * @throws QuorateError `terminal-refused`; `file-invalid` if the reader has closed the pipe or the disk is full.
    */
   write(secret: Secret): Promise<void>;
 }
 
 const WRITE_RETRY_DELAY_MS = 10;
 
-/** @param options.terminal whether the person at the terminal has asked to see it. */
+/** @param options.terminal whether the user asked to see the secret on the terminal. */
 export function createSecretOutput(
   descriptor = 1,
   { terminal = false }: { readonly terminal?: boolean } = {},
@@ -46,7 +47,7 @@ export function createSecretOutput(
       } finally {
         copy.fill(0);
       }
-      // A pipe cannot be synced, a file should be.
+      // Sync a file. This fails for a pipe, which is harmless.
       await promisify(fsync)(descriptor).catch(() => undefined);
     },
   };

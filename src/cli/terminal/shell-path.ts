@@ -26,8 +26,8 @@ export function expandPath(text: string, env: ShellVariables): string {
 }
 
 /**
- * The existing file that an answer names, relative to `folder` or absolute. The literal name comes first, so that
- * `O'Neill.pgp` needs no quotes. A final `#2`, which selects a share in the file, is kept.
+ * Returns the path of the existing file that an answer names, absolute or relative to `folder`. The literal name is
+ * tried first, so that `O'Neill.pgp` needs no quotes. A final `#2`, which selects a share in the file, is kept.
  */
 export function resolveUserEnteredPath(text: string, folder: string, env: ShellVariables): string | undefined {
   const exists = (path: string): boolean => path !== '' && existsSync(resolve(folder, path));

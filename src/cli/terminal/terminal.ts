@@ -2,25 +2,25 @@ import type { Secret } from '../../core/secret.ts';
 
 export type OutputFormat = 'table' | 'json' | 'yaml';
 
-/** Where a command's words go: results to stdout, talk and progress to stderr. */
+/** A command's output: results go to stdout, messages and progress to stderr. */
 export interface CommandOutput {
   readonly format: OutputFormat;
   /**
-   * Prints the command's one result: `value` as JSON or YAML, or the lines that `table` makes for people, told how many
-   * columns the terminal has. In a file or pipe a line can have any length.
+   * Prints the command's single result: `value` as JSON or YAML, or the lines from `table`. `table` receives the
+   * terminal's width, which is unlimited for a file or pipe.
    */
   result(value: unknown, table: (width: number) => readonly string[]): void;
   /**
-   * Prints one of many results when it comes: lines for people on a terminal, else `value` as JSON on a line of its own (as
-   * YAML a document).
+   * Prints one of a stream of results: as table lines on a terminal, otherwise as one line of JSON or one YAML
+   * document.
    */
   event(value: unknown, table: () => readonly string[]): void;
-  /** A line for people on stderr; nothing that a script needs. */
+  /** Prints a human-readable line on stderr. Scripts must not need it. */
   readonly say: (line?: string) => void;
   readonly warn: (line: string) => void;
   /**
-   * Shows that `work` goes on (spinner on a terminal, plain lines without); `update` changes the text. `terminalOnly` is for
-   * commands that cron runs, which mails any output.
+   * Shows progress while `work` runs: a spinner on a terminal, plain lines otherwise. `update` changes the text.
+   * `terminalOnly` is for commands run by cron, which mails any output.
    */
   progress<T>(
     title: string,
@@ -40,14 +40,14 @@ export interface TextColours {
 }
 
 /**
- * Questions to the person at the terminal. Without a terminal each throws QuorateError `terminal-needed`
- * that names the flag to use instead (`instead`); Ctrl-C and end of input throw `cancelled`.
+ * Interactive prompts. Without a terminal, each throws QuorateError `terminal-needed`, naming the option in `instead`.
+ * Ctrl-C and end of input throw `cancelled`.
  */
 export interface Prompts {
   readonly interactive: boolean;
-  /** Hidden entry with no way to reveal it. The caller wipes the result. */
+  /** Reads hidden input that cannot be revealed. The caller wipes the result. */
   secret(question: string, options?: PromptOptions): Promise<Secret>;
-  /** What is typed is shown as far as it is known to be no secret, by what the question expects. */
+  /** Reads text, echoing only the part that `expects` shows not to be a secret. */
   text(
     question: string,
     options?: PromptOptions & {
@@ -63,26 +63,26 @@ export interface Prompts {
     choices: readonly { readonly name: string; readonly value: T }[],
     options?: PromptOptions,
   ): Promise<T>;
-  /** Asks until exactly `expected` was typed; an empty answer throws `cancelled`. For what cannot be undone. */
+  /** Confirms an irreversible action: asks until exactly `expected` is typed. An empty answer throws `cancelled`. */
   typed(question: string, expected: string, options?: PromptOptions): Promise<void>;
   /**
-   * The next line that is pasted while other work goes on, of any length and not shown; undefined when none came
-   * within `patience` milliseconds, or without a terminal; null once Ctrl-D was pressed.
+   * Returns the next line pasted while other work is in progress, without echoing it. Returns undefined without a
+   * terminal or if no line arrives within `patience` milliseconds, and null after Ctrl-D.
    */
   pasted(patience: number): Promise<string | undefined | null>;
-  /** How many milliseconds a question waits for its answer: then it throws `deadline-passed`. 0: for ever, as at first. */
+  /** Sets the timeout after which a prompt throws `deadline-passed`. 0, the default, waits indefinitely. */
   patience(milliseconds: number): void;
   /**
-   * While on, what is typed between questions is neither shown nor kept; Ctrl-C still interrupts. Turn it off while
-   * another program asks at this terminal. Without a terminal it does nothing.
+   * While on, discards input typed between prompts without echoing it; Ctrl-C still interrupts. Turn it off while
+   * another program prompts on this terminal. Does nothing without a terminal.
    */
   quiet(on: boolean): void;
 }
 
 /**
- * What an answer may be: words of people, the path of a file that is there (seen from a folder), a text that begins so,
- * or one of some answers, of which there may be none. A path is read as a shell would read it and returned expanded; the
- * prompt asks again until the file exists or the answer is empty.
+ * The expected kind of answer: ordinary words, the path of an existing file (relative to the given folder), text with a
+ * given prefix, or one of a possibly empty list of answers. A path is read as a shell would read it and returned
+ * expanded; the prompt asks again until the file exists or the answer is empty.
  */
 export type ExpectedPromptInput =
   | 'words'
@@ -91,7 +91,7 @@ export type ExpectedPromptInput =
   | { readonly answers: readonly string[] };
 
 export interface PromptOptions {
-  /** The flag that answers this without a terminal, for the error's hint. */
+  /** The option that replaces this prompt without a terminal, for the error's hint. */
   readonly instead?: string;
   /**
    * Withdraws the question: the prompt is erased, typed input is discarded, and the call rejects with `signal.reason`.

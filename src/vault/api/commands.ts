@@ -20,7 +20,7 @@ type PathArguments<N extends keyof Endpoints> = [ParameterNames<Endpoints[N][1]>
   ? []
   : [parameters: Readonly<Record<ParameterNames<Endpoints[N][1]>, string>>];
 
-/** The first two arguments of `Session.request`. */
+/** The first two arguments of `PeerSession.request`. */
 export type ApiCall<M extends HttpMethod = HttpMethod> = readonly [method: M, path: string];
 
 type PathParameters = Readonly<Record<string, unknown>>;
@@ -49,16 +49,16 @@ type PathResolver<M extends HttpMethod> = <N extends EndpointName<M>>(
 
 const resolvePath = (name: EndpointName, parameters: PathParameters = {}): string => runCommand(name, parameters)[1];
 
-/** Resolves a GET command for `Session.read` or `Session.download`. */
+/** Resolves a GET command for `PeerSession.read` or `PeerSession.download`. */
 export const readPath: PathResolver<'GET'> = resolvePath;
 
-/** Resolves a LIST command for `Session.list`. */
+/** Resolves a LIST command for `PeerSession.list`. */
 export const listPath: PathResolver<'LIST'> = resolvePath;
 
-/** Resolves a POST command for `Session.write` or `Session.upload`. */
+/** Resolves a POST command for `PeerSession.write` or `PeerSession.upload`. */
 export const writePath: PathResolver<'POST'> = resolvePath;
 
-/** Resolves a DELETE command for `Session.delete`. */
+/** Resolves a DELETE command for `PeerSession.delete`. */
 export const deletePath: PathResolver<'DELETE'> = resolvePath;
 
 /** Returns an endpoint's path for a capability check or a message. Generates no command, so constants may use it. */
@@ -72,7 +72,8 @@ function runCommand(name: EndpointName, parameters: PathParameters): ApiCall {
   resolver ??= createResolver();
   if (resolver[name] === undefined) resolver.generateFunction(name, findCommand(name));
   const request = resolver[name]?.(parameters);
-  if (request === undefined) throw new QuorateError('bug', `node-vault did not generate the command ${name}`);
+  if (request === undefined)
+    throw new QuorateError('bug', `the node-vault library did not generate the command ${name}`);
   return [request.method, request.path.slice(1)];
 }
 
@@ -83,7 +84,7 @@ function findCommand(name: EndpointName): { readonly method: string; readonly pa
     return { method, path };
   }
   const command = nodeVaultCommands[name];
-  if (command === undefined) throw new QuorateError('bug', `node-vault has no command ${name}`);
+  if (command === undefined) throw new QuorateError('bug', `the node-vault library has no command ${name}`);
   return { method: command.method, path: command.path };
 }
 

@@ -2,7 +2,7 @@ import type { HttpMethod } from '../cluster/peer.ts';
 
 /*
  * The fixed endpoints that quorate calls, as node-vault commands. `{{name}}` is a path parameter.
- * A LIST endpoint is sent as GET with `list=true` by `Session.list`, and as LIST by `Session.request`.
+ * A LIST endpoint is sent as GET with `list=true` by `PeerSession.list`, and as LIST by `PeerSession.request`.
  */
 
 type Table = Readonly<Record<string, readonly [method: HttpMethod, template: `/${string}`]>>;

@@ -14,7 +14,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** The content of one line of a log. */
 export type ClassifiedLogLine =
   | { readonly kind: 'entry'; readonly entry: AuditEntry }
-  /** A line of the server's own log. `entry` stands for an operation that only this log has. */
+  /** A line of the server's own log. `entry` represents an operation that appears only in this log. */
   | { readonly kind: 'server'; readonly entry: AuditEntry | undefined }
   | { readonly kind: 'collected'; readonly line: LogCollectorLine }
   /** Output without any trace of an entry. Without a collector's prefix it may still be damage in an audit file. */
@@ -52,7 +52,7 @@ function classifyObject(object: Fields): ClassifiedLogLine | undefined {
   if (isJsonServerLogLine(object)) return { kind: 'server', entry: parseRekeyLogLine(object) };
   const line = unwrapJsonLogLine(object);
   if (line === undefined) return undefined;
-  // A shipper that has parsed an entry into fields of its own may have left any text in the usual field.
+  // A log shipper that parsed the entry into separate fields may have left unrelated text in the content field.
   const { content } = line;
   const isElsewhere =
     !ENTRY_TRACE.test(typeof content === 'string' ? content : JSON.stringify(content)) &&
@@ -86,7 +86,7 @@ function findEntryStarts(line: string): number[] {
 }
 
 function classifyText(line: string): ClassifiedLogLine {
-  // The server quotes paths and errors, so only an HMAC or the start of an entry shows that one has run into its line.
+  // The server quotes paths and errors, so only an HMAC or an entry's start shows that an entry is mixed into its line.
   if (isTextServerLogLine(line) && !line.includes('hmac-sha256:') && findEntryStarts(line).length === 0) {
     return { kind: 'server', entry: parseRekeyLogLine(line) };
   }

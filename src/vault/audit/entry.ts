@@ -1,10 +1,10 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isRecord } from '../responses/field-reader.ts';
 
-/** Who made a call, as the server knows them. A login has it in the response's entry only. */
+/** The authenticated client of a request. For a login, only the response entry has it. */
 interface AuditAuth {
   readonly accessor?: string;
-  /** `userpass-alice`; `approle` for every role of that method, which `metadata` tells apart. */
+  /** Such as `userpass-alice`. All AppRole roles appear as `approle`; `metadata` distinguishes them. */
   readonly display_name?: string;
   readonly policies?: readonly string[] | null;
   readonly metadata?: Readonly<Record<string, unknown>> | null;
@@ -14,7 +14,7 @@ interface AuditAuth {
 }
 
 interface AuditRequest {
-  /** One for both entries of a call. Vault gives none to requests for help (1.14). */
+  /** Shared by the request and response entries. Vault 1.14 omits it for help requests. */
   readonly id?: string;
   /** `read`, `list`, `create`, `update`, `patch`, `delete`, `help`, ... */
   readonly operation: string;
@@ -26,14 +26,14 @@ interface AuditRequest {
   /** Includes the namespace, which `path` does not. */
   readonly mount_point?: string;
   readonly namespace?: { readonly path?: string } | null;
-  /** Text in it is an HMAC, but where the mount says otherwise; numbers and booleans are as they were sent. */
+  /** Strings are HMACs unless the mount is configured otherwise; numbers and booleans are logged as sent. */
   readonly data?: Readonly<Record<string, unknown>> | null;
 }
 
 /**
- * What quorate reads of an entry in the log of an audit device, under the names that the servers give it (OpenBao 2.7,
- * Vault 1.14). Every call has two, a `request` and then a `response`; some have the first only: a seal, and what a quota
- * refuses. Text in it is what clients sent; whoever shows it escapes control characters.
+ * The fields of an audit entry that quorate reads, under the servers' names (OpenBao 2.7, Vault 1.14). Each call logs a
+ * `request` and then a `response`, except that seal requests and requests rejected by a quota log only the first.
+ * Strings are client input: escape control characters before displaying them.
  */
 export interface AuditEntry {
   readonly type: 'request' | 'response';
@@ -51,7 +51,7 @@ export interface AuditEntry {
   readonly operationStart?: readonly string[];
 }
 
-/** By hand, as a schema takes half as long again as the parser does, and logs have many million lines. */
+/** Validates an entry by hand: a schema costs half as much again as parsing, and logs have millions of lines. */
 export function isAuditEntry(entry: unknown): entry is AuditEntry {
   if (!isRecord(entry) || (entry['type'] !== 'request' && entry['type'] !== 'response')) return false;
   const { time, auth, request, response, error, operationStart } = entry;
@@ -100,7 +100,7 @@ export function isForwardedToActiveNode(entry: AuditEntry): boolean {
   return /^[^"]*(?:readonly storage|forward to the active node|failed to revoke (?:token|entry))/.test(error);
 }
 
-/** Whether the server refused the call. A wrong secret id of AppRole has no `error`, but an error in the response. */
+/** Reports whether the server rejected the request. A wrong AppRole secret ID sets only the response's error. */
 export function isRefusedRequest({ error, response }: AuditEntry): boolean {
   return (error !== undefined && error !== '') || response?.data?.['error'] !== undefined;
 }
@@ -122,7 +122,7 @@ export function isLoginRequest(entry: AuditEntry): boolean {
     : /^(?:cel\/)?login(?:\/|$)/.test(getMountRelativePath(entry));
 }
 
-/** What somebody is known by across logins; undefined where nobody was logged in. */
+/** Returns an identifier of the client that is stable across logins, or undefined if it is unauthenticated. */
 export function getClientIdentity({ auth }: AuditEntry): string | undefined {
   if (auth == null) return undefined;
   const id = auth.entity_id ?? '';
@@ -130,14 +130,14 @@ export function getClientIdentity({ auth }: AuditEntry): string | undefined {
   return auth.display_name === undefined || auth.display_name === '' ? undefined : auth.display_name;
 }
 
-/** The role that a method logged somebody in as: AppRole, JWT, Kubernetes and certificates name it differently. */
+/** Returns the client's auth role. AppRole, JWT, Kubernetes and cert auth use different metadata keys for it. */
 export function getAuthRoleName({ auth }: AuditEntry): string | undefined {
   const metadata = auth?.metadata;
   const role = metadata?.['role_name'] ?? metadata?.['role'] ?? metadata?.['cert_name'];
   return typeof role === 'string' && role !== '' ? role : undefined;
 }
 
-/** For people: `userpass-alice`, `approle (node-1)`; undefined where nobody was logged in. */
+/** Formats the client's name, such as `userpass-alice` or `approle (node-1)`; undefined if it is unauthenticated. */
 export function formatClientName(entry: AuditEntry): string | undefined {
   const name = entry.auth?.display_name ?? '';
   if (name === '') return undefined;

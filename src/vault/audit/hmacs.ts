@@ -4,7 +4,7 @@ import type { VaultRequestOptions, PeerSession } from '../cluster/peer.ts';
 import { getResponseData } from '../responses/parse.ts';
 import { apiCall } from '../api/commands.ts';
 
-/** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
+/** Generous enough for a busy server, because a record without HMACs can never be matched to the logs. */
 export const AUDIT_HASH_TIMEOUT_MS = 10_000;
 
 /** The tolerance when a recorded time is compared with an audit log: clocks differ, and recording follows the response. */
@@ -18,7 +18,10 @@ export interface AuditHashes {
   readonly missing?: 'no audit device' | 'no login' | 'denied' | 'no answer' | undefined;
 }
 
-/** Requests the HMAC of `text` from every audit device. @throws QuorateError as `Session.request`. */
+/**
+ * Requests the HMAC of `text` from every audit device.
+ * @throws QuorateError as `PeerSession.request`.
+ */
 export async function fetchAuditHashes(
   session: PeerSession,
   text: string,
@@ -33,7 +36,7 @@ export async function fetchAuditHashes(
   for (const [index, device] of devices.entries()) {
     const reply = await root.request(...apiCall('auditHash', { device }), { input: text }, options);
     const { hash } = getResponseData(reply);
-    // A record takes no name that looks like a secret.
+    // Records reject names that look like secrets.
     const name = mayContainSecret(device) ? `device ${index + 1}` : device;
     if (reply.status === 200 && typeof hash === 'string' && AUDIT_HMAC_PATTERN.test(hash)) hashes[name] = hash;
     else missing = reply.status === 403 ? 'denied' : 'no answer';

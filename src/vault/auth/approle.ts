@@ -9,13 +9,13 @@ import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';
 import { sendLoginRequest, type LoginFailureExplainer } from './login-request.ts';
 
 /**
- * After five failed logins, less than 15 minutes apart, both servers lock the role for all its clients (user lockout). So a
- * refused secret ID is not sent again for longer than that. A new one in the file is sent at once.
+ * How long a rejected secret ID is not sent again. After five failed logins less than 15 minutes apart, both servers
+ * lock the role for all its clients (user lockout). A new secret ID in the file is sent immediately.
  */
 const REFUSAL_PAUSE_MS = 16 * 60_000;
 
 /**
- * With a role id from the settings and a secret id from a file that is its owner's alone, be it wrapped.
+ * Logs in with the configured role ID and a secret ID, plain or wrapped, from an owner-only file.
  * @throws QuorateError as `sendLoginRequest`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
  */
 export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth, surroundings, options) => {
@@ -43,7 +43,7 @@ export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth,
   }
 };
 
-/** Servers do not say which of the two is wrong, except Vault 1.14, which names the role id. */
+/** Servers do not say whether the role ID or the secret ID is wrong, except Vault 1.14, which names the role ID. */
 const explainAppRoleFailure =
   ({ name }: Peer, mount: string): LoginFailureExplainer =>
   ({ status, errors }) => {
@@ -53,7 +53,7 @@ const explainAppRoleFailure =
     });
   };
 
-/** The caller wipes it. */
+/** Reads the secret ID, unwrapping it if necessary. The caller wipes it. */
 async function readSecretId(
   peer: Peer,
   auth: AuthMethodSettings<'approle'>,
@@ -68,7 +68,7 @@ async function readSecretId(
   try {
     const { unwrapSecretId } = await import('./wrapped-secret-id.ts');
     const secretId = await unwrapSecretId(peer, wrapping, auth.mount, options);
-    // A second login of the same command cannot open it again.
+    // Cache the secret ID: a later login by the same command cannot unwrap it again.
     unwrapped?.set(file, secretId.clone());
     return secretId;
   } finally {

@@ -8,26 +8,26 @@ import type { Environment } from '../../core/programs/run.ts';
 /** Below the five failures after which both servers lock a user out by default. */
 export const MAX_PASSWORD_ATTEMPTS = 3;
 
-/** Where a login looks for what the settings do not hold. */
+/** Sources of credentials that are not in the settings. */
 export interface LoginEnvironment {
   readonly env: Environment;
   /** The user's home folder. */
   readonly home: string;
-  /** Asks a person; called only when it is needed. */
+  /** Prompts for the password; called only if needed. */
   readonly password?: () => Promise<Secret>;
   readonly signal?: AbortSignal | undefined;
   /**
-   * A token that is at hand already is not looked up: its first use tells whether it is any good. The login then names
-   * neither accessor nor policies.
+   * Skips the lookup of an existing token, so that its first use shows whether it is valid. The result then has no
+   * accessor or policies.
    */
   readonly unchecked?: boolean;
-  /** Secret ids that were unwrapped, which can be done once only, by their files. Whoever gives it wipes them. */
+  /** Unwrapped secret IDs by file, since each can be unwrapped only once. The caller wipes them. */
   readonly unwrapped?: Map<string, Secret>;
   /** For a command that logs in repeatedly: the refused credentials, by their SHA-256. */
   readonly refusals?: Map<string, { readonly at: number; readonly error: QuorateError }> | undefined;
 }
 
-/** One way to log in on a server. */
+/** Logs in to a server with one auth method. */
 export type AuthMethodHandler<M extends AuthMethod> = (
   peer: Peer,
   auth: AuthMethodSettings<M>,

@@ -6,14 +6,14 @@ import { createReauthenticatingSession } from './reauthenticating-session.ts';
 import type { LoginResult } from './login-request.ts';
 import { pollUntil } from '../../core/retry.ts';
 
-/** A token that was made on the leader reaches its standbys a moment later. */
+/** A token created on the active node takes a moment to reach the standbys. */
 const REPLICATION_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 200;
 const LOOKUP_SELF_PATH = endpointPath('tokenLookupSelf');
 
 /**
- * A login that is made once, with the first call, and serves every peer of the cluster: a secret id that is good for
- * one use suffices, and a password is asked for once. `end` revokes what was made.
+ * Logs in once, on first use, and shares the token among all peers of the cluster, so that a single-use secret ID
+ * suffices and a password is asked for once. `end` revokes the tokens.
  */
 export class CachedLogin {
   readonly #make: (peer: Peer) => Promise<LoginResult>;
@@ -25,9 +25,9 @@ export class CachedLogin {
   }
 
   /**
-   * A session on that peer, which the caller closes. Where the server no longer knows the token (it expired, or a
-   * snapshot was restored) a new login is made, now and while the session is used.
-   * @throws as `make`, and what a look-up of the token throws.
+   * Opens a session on `peer`, which the caller closes. Logs in again, now or during the session, if the server no
+   * longer knows the token because it expired or a snapshot was restored.
+   * @throws as `make`, and as the token lookup does.
    */
   async login(peer: Peer): Promise<LoginResult> {
     const login = await this.#open(peer);
@@ -44,7 +44,7 @@ export class CachedLogin {
       if (await isTokenAccepted(session)) return { ...last, session };
       session.close();
     }
-    // Peers that are asked side by side share one.
+    // Concurrent calls share one login.
     this.#making ??= this.#make(peer).finally(() => {
       this.#making = undefined;
     });
@@ -54,16 +54,16 @@ export class CachedLogin {
   }
 
   /**
-   * Revokes every token that was made, and sees that the servers no longer know it.
-   * @param peers are asked in turn, the one that made it first.
-   * @returns what names those that may live on, until they expire.
+   * Revokes every token that was created, and verifies the revocation.
+   * @param peers tried in turn, starting with the peer that issued the token.
+   * @returns the accessors of the tokens that may stay valid until they expire.
    */
   async end(peers: readonly Peer[]): Promise<readonly string[]> {
     return revokeLoginTokens(this.#made.splice(0).map((login) => ({ login, peers })));
   }
 }
 
-/** Revokes logins and closes them: see `CachedLogin.end`. */
+/** Revokes the logins' tokens and closes their sessions: see `CachedLogin.end`. */
 export async function revokeLoginTokens(
   logins: readonly { readonly login: LoginResult; readonly peers: readonly Peer[] }[],
 ): Promise<readonly string[]> {

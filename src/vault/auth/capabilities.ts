@@ -5,9 +5,9 @@ import type { PeerSession } from '../cluster/peer.ts';
 import { getResponseData } from '../responses/parse.ts';
 
 /**
- * The rules that the session's token lacks, as the server itself says: each path with what is missing there.
- * @param reading only what it takes to look.
- * @throws QuorateError `denied` when the server does not tell.
+ * Asks the server which capabilities in `rules` the session's token lacks, by path.
+ * @param reading checks only the capabilities needed for reading.
+ * @throws QuorateError `denied` if the server does not report the capabilities.
  */
 export async function fetchMissingCapabilities(
   session: PeerSession,
@@ -27,7 +27,7 @@ export async function fetchMissingCapabilities(
   return computeMissingCapabilities(getResponseData(reply), wanted);
 }
 
-/** The rules that a token lacks, each path with what is missing there, by the answer of `sys/capabilities-self`. */
+/** Computes the capabilities in `rules` that a token lacks, by path, from a `sys/capabilities-self` response. */
 export function computeMissingCapabilities(
   granted: Readonly<Record<string, unknown>>,
   rules: readonly PolicyRule[],

@@ -9,7 +9,7 @@ import type { AuthMethodHandler } from './auth-method.ts';
 import { sendLoginRequest, type LoginFailureExplainer } from './login-request.ts';
 
 /**
- * With the certificate that the connection shows: whoever connects to the peer has given it `certificate` and `key`.
+ * Logs in with the connection's client certificate. The peer must have been connected with `certificate` and `key`.
  * @throws QuorateError as `sendLoginRequest`; `login-untrusted`, `login-claims`, `login-expired`, `login-clock`.
  */
 export const loginWithCertificate: AuthMethodHandler<'cert'> = async (peer, auth, _surroundings, options) => {
@@ -18,7 +18,10 @@ export const loginWithCertificate: AuthMethodHandler<'cert'> = async (peer, auth
   return sendLoginRequest(peer, path, body, options, explainCertLoginFailure(peer, auth));
 };
 
-/** Whether a server refused a login as the connection showed no certificate. Texts of OpenBao 2.7.2 and Vault 1.14.0. */
+/**
+ * Reports whether a login failed for lack of a client certificate. Matches the messages of OpenBao 2.7.2 and Vault
+ * 1.14.0.
+ */
 export const isClientCertificateMissing = ({ errors }: Pick<VaultResponse, 'errors'>): boolean =>
   errors.some((line) =>
     /no client certificate found|client certificate must be supplied|tls connection required/i.test(line),

@@ -13,11 +13,11 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const MAX_RESPONSE_BYTES = 64 << 10;
 
 /**
- * The job's own token, from the service that the runner names by ACTIONS_ID_TOKEN_REQUEST_URL and ..._TOKEN (GitHub:
- * "OpenID Connect reference"). Asking twice does no harm; each answer is a new token, good for some minutes.
+ * Fetches the job's OIDC token from the service in ACTIONS_ID_TOKEN_REQUEST_URL, with ACTIONS_ID_TOKEN_REQUEST_TOKEN
+ * (GitHub: "OpenID Connect reference"). Retries are safe: each response is a new token, valid for a few minutes.
  * @returns the token, which the caller wipes.
- * @throws QuorateError `token-missing` (not in such a job, or without the permission), `environment-hostile` (an
- * address that would carry the request in clear), `denied`, `server-unreachable`, `server-response`, `cancelled`.
+ * @throws QuorateError `token-missing` (not in a GitHub Actions job, or without the permission), `environment-hostile`
+ * (the request would be sent in plaintext), `denied`, `server-unreachable`, `server-response`, `cancelled`.
  */
 export async function fetchGithubOidcToken(env: Environment, audience: string, signal?: AbortSignal): Promise<Secret> {
   const address = env['ACTIONS_ID_TOKEN_REQUEST_URL'] ?? '';
@@ -46,7 +46,7 @@ export async function fetchGithubOidcToken(env: Environment, audience: string, s
   }
 }
 
-/** https, or the machine itself. */
+/** Parses the token service's URL, which must use HTTPS or a loopback address. */
 function serviceAddress(text: string): URL {
   const url = URL.parse(text);
   const near = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
@@ -56,7 +56,7 @@ function serviceAddress(text: string): URL {
   });
 }
 
-/** Status 0 where there was no answer. */
+/** Sends one token request. The status is 0 if there was no response. */
 function requestOidcToken(
   url: URL,
   bearer: string,
@@ -116,7 +116,7 @@ function parseTokenResponse(body: Uint8Array): Secret {
     const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
     value = (parsed as { readonly value?: unknown } | null)?.value;
   } catch {
-    // The parser's error quotes what it read.
+    // Discard the parser's error, which quotes its input.
   }
   if (typeof value === 'string' && value !== '') return Secret.fromText(value);
   throw new QuorateError('server-response', "the response from GitHub's OIDC token service contains no token", {

@@ -1,17 +1,17 @@
 import type { Secret } from '../../core/secret.ts';
 import { isRecord } from '../responses/field-reader.ts';
 
-/** What a signed token (RFC 7519) says of itself, unproved: for explaining why a server refused it, and nothing else. */
+/** The unverified claims of a JWT (RFC 7519). Use them only to explain why a server rejected the JWT. */
 export interface UnverifiedJwtClaims {
   /** Milliseconds since 1970. */
   readonly expires: number | undefined;
   /** The later of its `nbf` and `iat`. */
   readonly begins: number | undefined;
-  /** A claim as people compare it; undefined where there is none, or where it is nothing to show. */
+  /** Formats a claim for a message. Returns undefined if the claim is missing or not safe to print. */
   show(name: string): string | undefined;
 }
 
-/** Undefined for what is no such token. */
+/** Decodes a JWT's claims. Returns undefined if the token is not a JWT. */
 export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
   const parts = token.exposeText().split('.');
   if (parts.length !== 3) return undefined;
@@ -35,7 +35,7 @@ export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
   };
 }
 
-/** Names of repositories, branches, addresses; nothing longer, and nothing that drives a terminal. */
+/** Allows short values such as repository names, branches and URLs, and no terminal control characters. */
 const PLAIN = /^[\w./:@+ -]{1,120}$/;
 
 function formatClaim(value: unknown): string | undefined {

@@ -4,24 +4,24 @@ import { type UnverifiedJwtClaims, readJwtClaims } from './jwt-claims.ts';
 import type { LoginFailureExplainer } from './login-request.ts';
 import type { Secret } from '../../core/secret.ts';
 
-/** A login with a signed token. */
+/** A login with a JWT. */
 interface JwtLoginAttempt {
   readonly peer: Peer;
   readonly mount: string;
   readonly role: string;
   readonly token: Secret;
   readonly options: VaultRequestOptions;
-  /** Whether the server has the token reviewed by Kubernetes. */
+  /** Whether the server validates the JWT with a Kubernetes TokenReview. */
   readonly reviewed?: boolean;
 }
 
-/** What clocks may differ by before that is blamed: servers forgive about a minute. */
+/** Clock skew below this is not reported as the cause. Servers tolerate about a minute. */
 const MAX_CLOCK_SKEW_MS = 30_000;
 
 /**
- * Why a server refused a signed token. Texts of OpenBao 2.7.2 and Vault 1.14.0, which say the same.
- * @returns `login-audience`, `login-claims` (what the role is bound to), `login-expired`, `login-clock`,
- * `login-untrusted` (its signer, its issuer, or Kubernetes' review), `login-role`; undefined for all else.
+ * Explains why a server rejected a JWT. OpenBao 2.7.2 and Vault 1.14.0 use the same messages.
+ * @returns `login-audience`, `login-claims` (the role's bound claims), `login-expired`, `login-clock`,
+ * `login-untrusted` (the signature, the issuer or the Kubernetes review), `login-role`; otherwise undefined.
  */
 export function explainJwtLoginFailure(login: JwtLoginAttempt): LoginFailureExplainer {
   const { peer, mount, role, token, reviewed = false } = login;
@@ -72,7 +72,7 @@ export function explainJwtLoginFailure(login: JwtLoginAttempt): LoginFailureExpl
       );
     }
     if (!reviewed || status !== 403) return undefined;
-    // The server gives its reason to its own log only.
+    // The server writes the reason only to its own log.
     if ((claims?.expires ?? Infinity) < Date.now()) {
       return createJwtValidityError({ peer: peer.name, at, early: false, claims, skew: undefined });
     }
@@ -91,7 +91,7 @@ function describeClaim(claims: UnverifiedJwtClaims | undefined, name: string): s
   return value === undefined ? '' : ` The JWT has ${name} = ${value}.`;
 }
 
-/** Milliseconds that the server is ahead of this machine; undefined where it does not say. */
+/** Returns how far the server's clock is ahead of this machine's in milliseconds, or undefined if unknown. */
 async function measureClockSkew({ peer, options }: JwtLoginAttempt): Promise<number | undefined> {
   try {
     const { serverTime, localTime } = await peer.health(options);
@@ -102,14 +102,14 @@ async function measureClockSkew({ peer, options }: JwtLoginAttempt): Promise<num
   }
 }
 
-/** What a token is refused for that has ended, or has not begun, by the server's clock. */
+/** Builds the error for a JWT that has expired or is not valid yet by the server's clock. */
 export function createJwtValidityError(seen: {
   readonly peer: string;
   readonly at: string;
-  /** Whether it has not begun. */
+  /** Whether the JWT is not valid yet. */
   readonly early: boolean;
   readonly claims: Pick<UnverifiedJwtClaims, 'expires' | 'begins'> | undefined;
-  /** As `measureClockSkew`. */
+  /** The result of `measureClockSkew`. */
   readonly skew: number | undefined;
   readonly now?: number;
 }): QuorateError {

@@ -9,21 +9,21 @@ import { type LoginResult, sendLoginRequest } from './login-request.ts';
 import { explainJwtLoginFailure } from './jwt-errors.ts';
 
 /**
- * With a signed token that says who this job is: GitHub's, which is asked for, or one from a variable or a file.
+ * Logs in with a JWT that identifies the job, requested from GitHub or read from a variable or file.
  * @throws QuorateError as `sendLoginRequest`, `explainJwtLoginFailure` and `fetchGithubOidcToken`; `token-missing`.
  */
 export const loginWithJwt: AuthMethodHandler<'jwt'> = async (peer, auth, surroundings, options) =>
   submitJwt(peer, auth, await readJwt(auth, surroundings), options);
 
 /**
- * With the token of a pod's service account, read anew each time: the kubelet replaces it. Its mode is the kubelet's to
- * choose (0644 unless the pod has an fsGroup), so that it is not looked at.
+ * Logs in with a pod's service account token. The file is read each time, because the kubelet replaces it. Its mode is
+ * not checked, because the kubelet chooses it (0644 unless the pod has an fsGroup).
  * @throws QuorateError as `sendLoginRequest` and `explainJwtLoginFailure`; `file-missing`, `file-invalid`.
  */
 export const loginWithServiceAccount: AuthMethodHandler<'kubernetes'> = async (peer, auth, _surroundings, options) =>
   submitJwt(peer, auth, await readToken(auth.file), options);
 
-/** Wipes the token. */
+/** Sends the login request and wipes the JWT. */
 async function submitJwt(
   peer: Peer,
   { method, mount, role }: AuthMethodSettings<'jwt' | 'kubernetes'>,

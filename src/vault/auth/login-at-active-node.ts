@@ -11,9 +11,9 @@ const ELECTION_TIMEOUT_MS = 15_000;
 const ELECTION_POLL_INTERVAL_MS = 500;
 
 /**
- * Logs in to a cluster, at the peer that leads; where none says so, at the first that can be reached and is unsealed, which
- * passes on what it cannot serve. While the cluster elects a leader, the peers are asked again.
- * @throws QuorateError as `logInAt`; the last peer's fault when none answers.
+ * Logs in to a cluster's active node. If no peer claims to be active, uses the first reachable, unsealed peer, which
+ * forwards requests that it cannot serve. Retries during an election.
+ * @throws QuorateError as `logInAt`; the last peer's error if no peer responds.
  */
 export async function loginAtActiveNode(
   peers: readonly Peer[],
@@ -32,7 +32,7 @@ export async function loginAtActiveNode(
         faults.push(error);
       }
     }
-    // A standby that has lost its leader sends elsewhere; where there is no other peer, so does a load balancer.
+    // A standby that has lost its leader redirects. With a single peer, a redirect may come from a load balancer.
     const elects = faults.some(({ code }) => code === 'not-ready' || (code === 'server-redirect' && peers.length > 1));
     const isUnreachable = faults.every(({ code }) => code === 'server-unreachable');
     if (Date.now() - started >= (elects ? ELECTION_TIMEOUT_MS : isUnreachable ? CONNECT_TIMEOUT_MS : 0)) {

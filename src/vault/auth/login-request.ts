@@ -6,31 +6,31 @@ import { toResponseError } from '../responses/errors.ts';
 import { getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 
-/** A session, and what the server says about its token. */
+/** A session, and its token's properties. */
 export interface LoginResult {
   readonly session: PeerSession;
-  /** Names the token without being it; undefined for batch tokens, which have none. */
+  /** The token's accessor; undefined for batch tokens, which have none. */
   readonly accessor: string | undefined;
   readonly policies: readonly string[];
-  /** Whether the token was made by this login, and is quorate's to revoke; one that was given is somebody else's. */
+  /** Whether this login created the token, so that quorate must revoke it. False for a token supplied by the user. */
   readonly own: boolean;
 }
 
-/** A login on a cluster. */
+/** A login whose session follows the cluster's active node. */
 export interface ClusterLoginResult extends LoginResult {
   readonly session: ClusterSession;
 }
 
-/** What a server's refusal of a login means, for those that a method knows; undefined for all others. */
+/** Maps a failed login response to an error specific to the auth method, or to undefined if it is not recognised. */
 export type LoginFailureExplainer = (
   reply: VaultResponse,
 ) => QuorateError | undefined | Promise<QuorateError | undefined>;
 
 /**
- * Sends a login request, and opens a session with the token that comes back. A proxy's 502, 503 or 504 is retried; if
- * the first request used up a secret ID, the retry is denied.
- * @throws QuorateError what `understand` makes of a refusal; else `denied` for refused credentials, `server-unsupported`
- * for a wanted second factor, `sealed`, `not-ready` (a standby that knows no leader), `server-error`.
+ * Sends a login request and opens a session with the returned token. A proxy's 502, 503 or 504 is retried; if the first
+ * request used up a secret ID, the retry is denied.
+ * @throws QuorateError the error from `understand`, if any; otherwise `denied` for rejected credentials,
+ * `server-unsupported` if MFA is required, `sealed`, `not-ready` (a standby without an active node), `server-error`.
  */
 export async function sendLoginRequest(
   peer: Peer,
@@ -58,7 +58,7 @@ export async function sendLoginRequest(
   }
 }
 
-/** A standby that has nobody to pass a request on to, for the seconds that an election takes (both servers). */
+/** Returns `not-ready` if a standby has no active node to forward to, as during an election (both servers). */
 export function findNoActiveNodeError({ name }: Peer, { status, errors }: VaultResponse): QuorateError | undefined {
   const away = status >= 500 && errors.some((line) => /not active|no active|leader|standby/i.test(line));
   if (!away) return undefined;

@@ -4,7 +4,7 @@ import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';
 import type { LoginResult } from './login-request.ts';
 import { loginWithExistingToken, loginWithTokenFile } from './token.ts';
 
-/** Every way to log in; what is not used is not loaded. */
+/** The handler for each auth method, loaded on demand. */
 const METHODS: { readonly [M in AuthMethod]: () => AuthMethodHandler<M> | Promise<AuthMethodHandler<M>> } = {
   'token': () => loginWithExistingToken,
   'token-file': () => loginWithTokenFile,
@@ -16,12 +16,11 @@ const METHODS: { readonly [M in AuthMethod]: () => AuthMethodHandler<M> | Promis
 };
 
 /**
- * Logs in on one server. The caller closes the session.
- * @throws QuorateError `token-missing` (no token anywhere, no password, the CI system gives none); `denied`;
- * `login-audience`, `login-claims`, `login-expired`, `login-clock`, `login-untrusted`, `login-role` as the method
- * understands the refusal; `login-wrap-opened`; `server-unsupported` (the server wants a second factor); `not-ready` (a
- * standby without a leader); the file errors of `readSecretFile`; `program-failed` (the token helper); and what the
- * peer's calls throw.
+ * Logs in to one server. The caller closes the session.
+ * @throws QuorateError `token-missing` (no token, password or CI token); `denied`; `login-audience`, `login-claims`,
+ * `login-expired`, `login-clock`, `login-untrusted`, `login-role`, depending on the auth method; `login-wrap-opened`;
+ * `server-unsupported` (the server requires MFA); `not-ready` (a standby without an active node); the file errors of
+ * `readSecretFile`; `program-failed` (the token helper); and the errors of the peer's requests.
  */
 export async function loginToPeer(
   peer: Peer,

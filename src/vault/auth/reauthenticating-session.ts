@@ -15,7 +15,9 @@ export class Reauthenticator<L> {
     this.#replace = replace;
   }
 
-  /** A request with an unknown token was not carried out, so it is sent once more with the next token. */
+  /**
+   * Sends a request, and resends it once with a new token if the token was unknown: the server then did not execute it.
+   */
   async send(request: (login: L) => Promise<VaultResponse>): Promise<VaultResponse> {
     const used = this.current;
     const reply = await request(used);

@@ -11,9 +11,10 @@ const NEWLINE = 0x0a;
 const RETURN = 0x0d;
 
 /**
- * The token helper that the user has configured for `bao` or `vault`: `token_helper = "/path"` in the file that
- * BAO_CONFIG_PATH names, else in ~/.bao (OpenBao), else in ~/.vault (HashiCorp Vault). Undefined when there is none.
- * @throws QuorateError `file-invalid` for a setting that is no absolute path, `file-missing` for a named file.
+ * Returns the token helper configured for `bao` or `vault`, if any: `token_helper = "/path"` in the file that
+ * BAO_CONFIG_PATH names, else in ~/.bao (OpenBao), else in ~/.vault (HashiCorp Vault).
+ * @throws QuorateError `file-invalid` if the setting is not an absolute path, `file-missing` if the named file is
+ * missing.
  */
 export async function findTokenHelper(env: Environment, home: string): Promise<string | undefined> {
   const named = readVaultPathVariable(env, 'CONFIG_PATH');
@@ -29,7 +30,7 @@ export async function findTokenHelper(env: Environment, home: string): Promise<s
   return undefined;
 }
 
-/** HCL or JSON, of which these files hold one key. */
+/** Extracts `token_helper` from a config file in HCL or JSON. These files have only that key. */
 function parseTokenHelperSetting(text: string, file: string): string | undefined {
   const uncommented = text.replace(/^\s*(#|\/\/).*$/gm, '');
   const setting = /(?:^|[{,\s])"?token_helper"?\s*[=:]\s*("(?:[^"\\\n]|\\.)*")?/.exec(uncommented);
@@ -51,8 +52,8 @@ function unquote(quoted: string): string | undefined {
 }
 
 /**
- * Runs `helper get` and takes what it prints as the token. It keeps the terminal, for a helper that asks something.
- * @throws QuorateError `program-missing`, `program-failed` (its exit status, or too much output), `cancelled`.
+ * Runs `helper get` and returns its output as the token. The helper inherits the terminal, so that it can prompt.
+ * @throws QuorateError `program-missing`, `program-failed` (a non-zero exit status or too much output), `cancelled`.
  */
 export async function runTokenHelper(helper: string, env: Environment, signal?: AbortSignal): Promise<Secret> {
   const { spawn } = await import('node:child_process');
@@ -87,7 +88,7 @@ export async function runTokenHelper(helper: string, env: Environment, signal?: 
   }
 }
 
-/** What was printed, without the end of its line. */
+/** Returns the helper's output without trailing line breaks. */
 function parseHelperOutput(chunks: readonly Uint8Array[]): Secret {
   const all = concatBytes(chunks);
   try {

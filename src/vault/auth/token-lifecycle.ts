@@ -17,7 +17,10 @@ const REVOKE_TIMEOUT_MS = 5_000;
 export const requestTokenLookupSelf = (session: Requester, options?: VaultRequestOptions): Promise<VaultResponse> =>
   session.request(...apiCall('tokenLookupSelf'), undefined, options);
 
-/** Returns the properties of the session's token. @throws QuorateError as `refusal`. */
+/**
+ * Returns the properties of the session's token.
+ * @throws QuorateError as `toResponseError`.
+ */
 export async function lookUpOwnToken(session: Requester, options?: VaultRequestOptions): Promise<ResponseFields> {
   const reply = await requestTokenLookupSelf(session, options);
   if (reply.status !== 200) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, reply);
@@ -51,7 +54,7 @@ export interface RenewalResult {
 
 /**
  * Renews the session's token, by `incrementMs` or by its own TTL.
- * @throws QuorateError `denied` if the token can neither renew itself nor look itself up; as `refusal`.
+ * @throws QuorateError `denied` if the token can neither renew itself nor look itself up; as `toResponseError`.
  */
 export async function renewOwnToken(
   session: Requester,
@@ -94,7 +97,7 @@ export async function revokeOwnToken(
   if (isTokenRejected(before)) return 'rejected';
   if (isTokenReplacedByVaultAgent(before, accessor)) return 'substituted';
   if (before.status !== 200 && before.status !== 403) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, before);
-  // The look-up that follows settles a lost reply.
+  // If the response is lost, the following lookup determines the outcome.
   await session
     .request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true })
     .catch(rethrowUnlessQuorateError);

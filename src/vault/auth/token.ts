@@ -15,7 +15,7 @@ import { requestTokenLookupSelf } from './token-lifecycle.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** With the token that is at hand, or without one through Vault Agent or Vault Proxy. */
+/** Logs in with an existing token, or without one through Vault Agent or Vault Proxy. */
 export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, surroundings, options) => {
   const { env, unchecked = false } = surroundings;
   const token = await findExistingToken(surroundings);
@@ -29,7 +29,7 @@ export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _
   });
 };
 
-/** With a token from a file. Its group may read it: an agent's sink has mode 0640 by default. */
+/** Logs in with a token from a file. The file may be group-readable: an agent's sink has mode 0640 by default. */
 export const loginWithTokenFile: AuthMethodHandler<'token-file'> = async (peer, { file }, { unchecked }, options) =>
   loginWithToken(peer, await readSecretFile(file, { form: 'word', allowsGroupRead: true }), options, unchecked);
 
@@ -46,8 +46,8 @@ async function loginWithAutoAuth(peer: Peer, options: VaultRequestOptions): Prom
 }
 
 /**
- * Opens a session with `token` (which is wiped here) after the server has said whose it is, or with `unchecked` without.
- * @throws QuorateError `denied` when the server does not know the token, or it may not look itself up.
+ * Opens a session with `token`, after looking it up unless `unchecked` is set. Wipes `token`.
+ * @throws QuorateError `denied` if the server does not know the token, or the token may not look itself up.
  */
 async function loginWithToken(
   peer: Peer,
@@ -73,8 +73,8 @@ async function loginWithToken(
 }
 
 /**
- * Where `bao` and `vault` look, in their order: BAO_TOKEN, VAULT_TOKEN, the token helper that BAO_CONFIG_PATH
- * (default ~/.bao, then ~/.vault) names, the file that BAO_TOKEN_PATH names (default ~/.vault-token).
+ * Searches for a token in the same order as `bao` and `vault`: BAO_TOKEN, VAULT_TOKEN, the token helper configured in
+ * BAO_CONFIG_PATH (default ~/.bao, then ~/.vault), the file that BAO_TOKEN_PATH names (default ~/.vault-token).
  * @throws QuorateError `file-mode` for a token file that others can read; `program-failed`.
  */
 async function findExistingToken(
@@ -99,7 +99,7 @@ async function fromTokenFile(env: Environment, home: string): Promise<Secret | u
   }
 }
 
-/** A token is sent as a header: visible ASCII only, so that nothing in it becomes another header. */
+/** Allows only visible ASCII in a token, to prevent header injection. */
 function checkToken(token: Secret): void {
   const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
   if (!fine) {

@@ -4,9 +4,9 @@ import type { Peer } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';
 
 /**
- * Whether the server takes shares for an operation without a token. HashiCorp Vault does before 2.0, and later where its
- * configuration says so (`enable_unauthenticated_access`); OpenBao does by the paths that it had before `sys/rotate/root`
- * and `sys/generate-root-token`. In a namespace nobody does anything without one.
+ * Reports whether the server accepts shares for an operation without a token. HashiCorp Vault does before 2.0, and
+ * later with `enable_unauthenticated_access`. OpenBao does on the paths that precede `sys/rotate/root` and
+ * `sys/generate-root-token`. Namespaces always require a token.
  * @throws QuorateError as a request does; `server-error`.
  */
 export async function allowsUnauthenticatedAccess(
@@ -23,7 +23,7 @@ export async function allowsUnauthenticatedAccess(
   const reply = await anonymous.request(method, path, undefined, { signal });
   // Without a token: 403, on some releases 400 `missing client token`.
   if (reply.status === 403 || reply.errors.some((line) => line.includes('missing client token'))) return false;
-  // A seal without recovery keys says so to anybody (400).
+  // A seal without recovery keys returns 400, even without a token.
   if (reply.status === 200 || reply.status === 400) return true;
   throw toResponseError(peer.name, `GET ${path}`, reply);
 }

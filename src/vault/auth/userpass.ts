@@ -6,7 +6,7 @@ import type { AuthMethodHandler } from './auth-method.ts';
 import { sendLoginRequest } from './login-request.ts';
 import type { Secret } from '../../core/secret.ts';
 
-/** With a password from a file that is its owner's alone, or from a person. */
+/** Logs in with a password from an owner-only file or from a prompt. */
 export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (peer, auth, { password: ask }, options) => {
   const password = await readPassword(auth, ask);
   try {

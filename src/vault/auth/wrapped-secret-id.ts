@@ -11,11 +11,11 @@ const LOOKUP = endpointPath('lookUpWrappingToken');
 const UNWRAP = endpointPath('unwrap');
 
 /**
- * Opens the wrapping of a secret id, which can be done once. Looks first where it was made, which does not open it:
- * whoever opened the right one could have put one of their own in its place.
- * @returns the secret id, which the caller wipes.
- * @throws QuorateError `login-wrap-opened` (it is no longer valid, or was not made by the AppRole method at `mount`);
- * `outcome-unknown` when it was sent to be opened and no answer came; `sealed`, `not-ready`, `server-error`.
+ * Unwraps a secret ID, which works only once. First looks up the wrapping token's creation path, which does not consume
+ * it, because an attacker who unwrapped the original could have substituted another.
+ * @returns the secret ID, which the caller wipes.
+ * @throws QuorateError `login-wrap-opened` (the token is no longer valid, or was not created by the AppRole method at
+ * `mount`); `outcome-unknown` if the unwrap request got no response; `sealed`, `not-ready`, `server-error`.
  */
 export async function unwrapSecretId(
   peer: Peer,
@@ -63,7 +63,7 @@ async function unwrap(
   }
 }
 
-/** `auth/MOUNT/role/NAME/secret-id`, without the namespace (OpenBao 2.7.2). */
+/** Matches `auth/MOUNT/role/NAME/secret-id`. The creation path omits the namespace (OpenBao 2.7.2). */
 function isSecretIdPath(path: string, mount: string): boolean {
   const start = `auth/${mount}/role/`;
   return path.startsWith(start) && /^[^/]+\/secret-id$/.test(path.slice(start.length));

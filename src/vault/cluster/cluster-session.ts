@@ -15,25 +15,25 @@ import { createVaultRequestHelpers } from './peer-session.ts';
 import { isNoActiveNodeResponse } from '../responses/errors.ts';
 import { retryTransientErrors } from '../http/retry-transient.ts';
 
-/** An election takes a second or two, and some more where a machine was lost. */
+/** An election takes a second or two, and longer if a machine was lost. */
 const ELECTION_TIMEOUT_MS = 15_000;
 const ELECTION_POLL_INTERVAL_MS = 250;
-/** So long a look at who leads is good for, in milliseconds. */
+/** How long the result of a leader lookup is trusted. */
 const LEADER_CACHE_TTL_MS = 1000;
 
-/** Where the requests of a cluster go, for all logins and namespaces of a command. */
+/** The routing state of a cluster's requests, shared by all tokens and namespaces of a command. */
 interface ClusterRouting {
   readonly peers: readonly Peer[];
   readonly progress: ReplicationIndex;
   peer: Peer;
-  /** When somebody last looked who leads; local clock. */
+  /** Local time of the last leader lookup. */
   looked: number;
 }
 
 /**
- * A login at one peer, as a login at its cluster: see `ClusterSession`.
- * @param login is the session's to close from now on.
- * @param peers of the cluster, `login.peer` among them, which leads as far as anybody knows.
+ * Wraps a session on one peer as a `ClusterSession`.
+ * @param login closed when the returned session is closed.
+ * @param peers the cluster's peers, including `login.peer`, which is presumed to be the active node.
  */
 export function openClusterSession(login: PeerSession, peers: readonly Peer[]): ClusterSession {
   return openAt({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
@@ -88,7 +88,7 @@ function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
 
 const isRead = (method: HttpMethod): boolean => method === 'GET' || method === 'LIST';
 
-/** Sends a request to the peer that leads, also when that is another one by now. */
+/** Sends a request to the active node, following leader changes. */
 async function sendToActiveNode(
   place: ClusterRouting,
   method: HttpMethod,
@@ -117,7 +117,7 @@ async function sendToActiveNode(
       moves += 1;
       continue;
     }
-    // What the leader itself says is so.
+    // Unless an election is in progress, the outcome is final.
     if (!(elects || isLeaderless) || waited >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)) {
       if ('reply' in outcome) return outcome.reply;
       throw outcome.fault;
@@ -129,7 +129,7 @@ async function sendToActiveNode(
   }
 }
 
-/** A reply, or the fault of a request that did nothing, or may be sent again. */
+/** A response, or the error of a request that had no effect or is safe to resend. */
 type Outcome = { readonly reply: VaultResponse } | { readonly fault: QuorateError };
 
 async function attempt(
@@ -147,7 +147,8 @@ async function attempt(
     return { reply: await send({ ...options, onSent }) };
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    // A standby that has lost its leader names the one that it last knew, and has done nothing. So does a load balancer.
+    // A standby that has lost its leader redirects to the last known one without executing the request. So does a load
+    // balancer.
     const turnedAway = error.code === 'server-redirect' && isCluster;
     const isUnreachable = error.code === 'server-unreachable' || error.code === 'server-timeout';
     if (turnedAway || (isUnreachable && (repeatable || !seen.sent))) return { fault: error };
@@ -155,7 +156,10 @@ async function attempt(
   }
 }
 
-/** Sealed, behind the leader, or a standby that knows nobody to pass a request on to: nothing was done. */
+/**
+ * Reports whether the request was not executed because the peer is sealed, lags behind or has no active node to forward
+ * to.
+ */
 function isUnavailableResponse(reply: VaultResponse): boolean {
   return reply.status === 503 || reply.status === 412 || isNoActiveNodeResponse(reply);
 }

@@ -22,19 +22,19 @@ const UNSEAL = endpointPath('unsealServer');
 const toCall = ([method, path]: ApiCall): Pick<VaultRequest, 'method' | 'path'> => ({ method, path });
 
 /**
- * A peer to speak to. Nothing is sent and no file is read before the first call; the files' faults (`file-missing`,
- * `file-mode`, `file-invalid`) come from there. Calls on the peer itself carry no token and no namespace.
- * @throws QuorateError `usage` for a bad address.
+ * Creates a `Peer`. No request is sent and no file is read before the first call, which is where file errors
+ * (`file-missing`, `file-mode`, `file-invalid`) are thrown. Calls on the peer itself carry no token or namespace.
+ * @throws QuorateError `usage` for an invalid address.
  */
 export function connectPeer(settings: PeerSettings): Peer {
   const { name } = settings;
   const client = new VaultClient(settings);
-  /** It does not change while a peer runs: found out once. */
+  /** Cached, because it does not change while the peer runs. */
   let known: ServerInfo | undefined;
 
   const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
     const reply = await client.call({ ...options, ...toCall(apiCall('status')) });
-    // It takes no token, and every server has it.
+    // Every server has this endpoint and it needs no token, so a 403 or 404 means a wrong base path.
     const { base, origin } = client.transport.address;
     if (base !== '' && [403, 404].includes(reply.status)) {
       throw new QuorateError('server-response', `${name} has no OpenBao or Vault API under the path ${base}`, {
@@ -61,12 +61,12 @@ export function connectPeer(settings: PeerSettings): Peer {
     const call: VaultRequest = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
     const reply = await client.call(call);
     if (reply.status !== 200) throw toUnsealError(name, reply);
-    // A share was given: what it takes to know the server better may wait.
+    // A share has just been submitted, so send no further request to identify the server.
     const { flavour } = known ?? identifyServer(getResponseData(reply)) ?? { flavour: 'vault' };
     return parseSealStatus(name, reply.body, flavour);
   };
 
-  /** Below a path that is too much nothing is there: that must not be taken for the server's answer. */
+  /** With a wrong base path every request gets a 403 or 404, which must not be taken for the server's response. */
   const calls: Pick<VaultClient, 'call'> = {
     async call(call) {
       const reply = await client.call(call);
@@ -128,7 +128,10 @@ export function connectPeer(settings: PeerSettings): Peer {
   return peer;
 }
 
-/** @throws QuorateError as the calls of a peer. */
+/**
+ * Identifies the server's product and version.
+ * @throws QuorateError as a peer's calls do.
+ */
 async function identify(
   client: VaultClient,
   sealStatus: VaultResponseWithTiming,
@@ -173,9 +176,9 @@ async function initialise(
       },
     });
   } catch (error) {
-    // A whole answer in an unknown shape is kept all the same: it may be the only copy of the shares.
+    // Keep a complete response even if its format is unknown: it may be the only copy of the shares.
     const kept = seen.raw !== undefined && isQuorateError(error, 'server-response');
-    // A redirect is a whole answer, and no init happened.
+    // A redirect is a complete response, and means that the server was not initialised.
     if (!kept) throw seen.sent && !isQuorateError(error, 'server-redirect') ? replyLost(name, error) : error;
   }
   const { raw } = seen;
@@ -228,7 +231,10 @@ function replyLost(name: string, error?: unknown): QuorateError {
 const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
 const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
 
-/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `AutoUnsealError`, or as `refusal`. */
+/**
+ * Maps a failed unseal response to `not-initialised`, `share-invalid`, `shares-wrong`, an `AutoUnsealError`, or as
+ * `toResponseError`.
+ */
 export function toUnsealError(name: string, reply: Pick<VaultResponseWithTiming, 'status' | 'errors'>): QuorateError {
   const says = (texts: readonly string[]): boolean =>
     reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));

@@ -19,14 +19,14 @@ const UNITS: Readonly<Record<string, number>> = {
   h: 3_600_000,
   d: 86_400_000,
 };
-/** The proxy variables of other programs. They are set for a whole machine, often without Vault in mind. */
+/** The general proxy variables. They are usually set machine-wide, often without Vault in mind. */
 const GENERAL_PROXY_VARIABLES = ['HTTPS_PROXY', 'https_proxy', 'ALL_PROXY', 'all_proxy'];
 const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
 
 /**
- * The value of `BAO_name`, else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
- * (as in OpenBao's own command line); an empty value counts as none.
+ * Returns `BAO_name`, else `VAULT_name`. As in OpenBao's CLI, a BAO_ variable takes precedence even if it is empty. An
+ * empty value yields undefined.
  */
 export function readVaultVariable(env: Environment, name: string): string | undefined {
   const value = env[`BAO_${name}`] ?? env[`VAULT_${name}`];
@@ -34,8 +34,8 @@ export function readVaultVariable(env: Environment, name: string): string | unde
 }
 
 /**
- * `readVaultVariable` for one that names a file.
- * @throws QuorateError `file-missing` where it holds what belongs into the file, as a variable of a CI system may.
+ * Like `readVaultVariable`, for a variable that names a file.
+ * @throws QuorateError `file-missing` if the variable holds the file's content instead, as can happen in CI.
  */
 export function readVaultPathVariable(env: Environment, name: string): string | undefined {
   const value = readVaultVariable(env, name);
@@ -44,11 +44,11 @@ export function readVaultPathVariable(env: Environment, name: string): string | 
   throw createFileContentGivenAsPathError(content, getEffectiveVariableName(env, name));
 }
 
-/** The one of the two variables that counts. */
+/** Returns the name of the variable, BAO_ or VAULT_, that takes effect. */
 const getEffectiveVariableName = (env: Environment, name: string): string =>
   `${env[`BAO_${name}`] === undefined ? 'VAULT' : 'BAO'}_${name}`;
 
-/** The server that the environment names, and by which variable: an agent before the server, as for `bao`. */
+/** Returns the server address from the environment, and its variable. As with `bao`, an agent's address comes first. */
 export function readAddressVariable(
   env: Environment,
 ): { readonly address: string; readonly variable: string } | undefined {
@@ -60,10 +60,10 @@ export function readAddressVariable(
 }
 
 /**
- * How the server at `address` is reached, by the variables of the servers' own command lines: CACERT (wins over
- * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
- * @throws QuorateError `environment-hostile` when SKIP_VERIFY asks for unverified TLS; `usage` for a value that
- * cannot be read; as `readVaultPathVariable`.
+ * Reads the connection settings for `address` from the variables of `bao` and `vault`: CACERT (overrides CACERT_BYTES,
+ * which overrides CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
+ * @throws QuorateError `environment-hostile` if SKIP_VERIFY disables TLS verification; `usage` for an invalid value; as
+ * `readVaultPathVariable`.
  */
 export function readPeerSettingsFromEnv(address: string, env: Environment): PeerSettings {
   const { kind, authority, socket } = parseServerAddress(address);
@@ -109,9 +109,10 @@ export function chooseProxy(
 }
 
 /**
- * The variables by which `bao`, `vault` and their libraries reach the same server, as `readPeerSettingsFromEnv` reads them.
- * @param address in place of that of the settings, which may have no scheme.
- * @throws QuorateError `usage` where only a pinned certificate says which server is the right one, and for a pod.
+ * Builds the variables with which `bao`, `vault` and their libraries reach the same server. The inverse of
+ * `readPeerSettingsFromEnv`.
+ * @param address replaces the address in the settings, which may lack a scheme.
+ * @throws QuorateError `usage` for a pod, or if only a certificate pin authenticates the server.
  */
 export function buildVaultClientEnv(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
   const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
@@ -151,11 +152,14 @@ export function buildVaultClientEnv(settings: PeerSettings, address: string): Re
   return variables;
 }
 
-/** What counts for every server, whoever describes it. @throws QuorateError as `readPeerSettingsFromEnv`. */
+/**
+ * Reads the settings that apply to every server, configured or not.
+ * @throws QuorateError as `readPeerSettingsFromEnv`.
+ */
 export function readTimeoutSettings(env: Environment): Pick<PeerSettings, 'timeout'> {
   assertTlsVerificationEnabled(env);
   const timeout = readVaultVariable(env, 'CLIENT_TIMEOUT');
-  // As for `bao`, none means the usual one.
+  // As with `bao`, zero means the default.
   return timeout === undefined || /^0+s?$/.test(timeout) ? {} : { timeout: parseDuration(timeout) };
 }
 
@@ -169,7 +173,7 @@ function readCaVariables(env: Environment): Pick<PeerSettings, 'ca' | 'authoriti
   return omitUndefined({ ca: folder });
 }
 
-/** Certificates in PEM, or that in base64, as Kubernetes has them; CI systems may write newlines as `\n`. */
+/** Decodes PEM certificates, plain or base64-encoded as in Kubernetes. CI systems may escape the newlines. */
 function decodePemVariable(given: string, variable: string): string {
   const text = given.includes('-----BEGIN') ? given : Buffer.from(given, 'base64').toString('latin1');
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text.replaceAll('\\n', '\n');
@@ -189,7 +193,7 @@ function assertTlsVerificationEnabled(env: Environment): void {
   throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');
 }
 
-/** Go's durations (`90s`, `1m30s`), days, or whole seconds; in milliseconds. */
+/** Parses a Go duration (`90s`, `1m30s`), days or whole seconds into milliseconds. */
 function parseDuration(text: string): number {
   const seconds = /^[0-9]+$/.test(text) ? `${text}s` : text;
   let total = 0;

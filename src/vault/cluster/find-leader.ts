@@ -2,22 +2,22 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Peer } from './peer.ts';
 
-/** A peer that does not say so by then does not lead. */
+/** A peer that does not respond within this time is not considered active. */
 const HEALTH_TIMEOUT_MS = 3000;
-/** So long the first peer is asked alone: it mostly leads, and the others need not hear of it. */
+/** How long only the first peer is queried. It is usually the active node, which saves the other requests. */
 const FIRST_PEER_HEAD_START_MS = 250;
 
 interface LeaderSearchResult {
-  /** Undefined while nobody leads. */
+  /** Undefined if no peer is active. */
   readonly leader: Peer | undefined;
-  /** Whether a peer is unsealed, so that one leads or may soon. */
+  /** Whether any peer is unsealed, so that there is an active node or soon may be. */
   readonly hopeful: boolean;
 }
 
 /**
- * The peer that leads, as soon as one says so. Asked by `sys/health`, which answers without a token and whatever the
- * rate limits are.
- * @param peers the likeliest first.
+ * Finds the active node, returning as soon as a peer reports being active. Uses `sys/health`, which needs no token and
+ * is exempt from rate limits.
+ * @param peers ordered with the most likely leader first.
  * @throws QuorateError `cancelled`.
  */
 export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): Promise<LeaderSearchResult> {

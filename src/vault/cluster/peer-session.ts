@@ -8,20 +8,23 @@ import type { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
 import { isBuiltInMountPath, retryUntilMountIsReady } from '../http/retry-transient.ts';
 
-/** For downloads and uploads. */
+/** Timeout for downloads and uploads. */
 const STREAM_TIMEOUT_MS = 3_600_000;
 
-/** What a session needs of the peer it belongs to. */
+/** The parts of a peer that its sessions use. */
 interface SessionHost {
   readonly peer: Peer;
   readonly client: Pick<VaultClient, 'call'>;
-  /** Resolves where namespaces exist. @throws QuorateError `server-unsupported`. */
+  /**
+   * Resolves if the server supports namespaces.
+   * @throws QuorateError `server-unsupported`.
+   */
   readonly proveNamespaces: (options?: VaultRequestOptions) => Promise<void>;
 }
 
 /**
- * A session that owns `token` (none for a login's own request). Sessions in other namespaces share the token:
- * closing one closes all.
+ * Opens a session that owns `token`, which is undefined for a login request. Sessions derived for other namespaces
+ * share the token: closing one closes all.
  */
 export function openPeerSession(
   host: SessionHost,
@@ -46,7 +49,7 @@ export function openPeerSession(
     return inner !== '' && isBuiltInMountPath(path) ? retryUntilMountIsReady(send, options) : send();
   };
 
-  /** Sent once, and hashed by whoever asks. */
+  /** Sends a streaming request once. The caller hashes the data. */
   const stream = async (
     method: 'GET' | 'POST',
     path: string,
@@ -97,7 +100,7 @@ export function openPeerSession(
   };
 }
 
-/** A session's requests, and what can be said by them in fewer words. `name` is that of the peer that answered. */
+/** Builds `read`, `list`, `write` and `delete` on top of `request`. `name` returns the responding peer's name. */
 export function createVaultRequestHelpers(
   name: () => string,
   request: PeerSession['request'],
@@ -110,7 +113,7 @@ export function createVaultRequestHelpers(
       return unwrapResponseData(requireSuccessStatus(name(), 'GET', path, reply).body);
     },
     async list(path, options) {
-      // The same to both servers as the method LIST, which not everything on the way knows.
+      // Both servers treat this like the LIST method, which some proxies do not support.
       const reply = await request('GET', path, undefined, { ...options, query: { list: 'true' } });
       if (reply.status === 404) return [];
       return parseListResponse(name(), path, requireSuccessStatus(name(), 'LIST', path, reply).body);
@@ -126,7 +129,10 @@ export function createVaultRequestHelpers(
   };
 }
 
-/** The reply when it is a success. @throws QuorateError as `refusal` makes it. */
+/**
+ * Returns the response if its status is 2xx.
+ * @throws QuorateError as `toResponseError`.
+ */
 export function requireSuccessStatus<R extends Pick<VaultResponse, 'status' | 'errors'>>(
   name: string,
   method: HttpMethod,

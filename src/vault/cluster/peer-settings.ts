@@ -6,31 +6,31 @@ import type { Kubectl } from '../kubernetes/kubectl.ts';
 export interface PodSettings {
   readonly kubectl: Kubectl;
   readonly name: string;
-  /** The pod's names inside Kubernetes. Without `tlsServerNameSchema`, its certificate must have one of them. */
+  /** The pod's DNS names inside Kubernetes. Without `serverName`, its certificate must match one of them. */
   readonly dnsNames: readonly string[];
 }
 
-/** How to reach one peer, and how to know that it is the right one. Files are named, not held. */
+/** Settings for reaching and authenticating one peer. Files are given by path and read later. */
 export interface PeerSettings {
-  /** What people call the peer; it appears in every message about it. */
+  /** The peer's name in messages. */
   readonly name: string;
-  /** `https://host[:port]`, `http://host[:port]`, `unix:///path`; without a scheme https is meant. */
+  /** `https://host[:port]`, `http://host[:port]` or `unix:///path`. The default scheme is https. */
   readonly address: string;
-  /** A PEM file, or a folder of PEM files, that replaces the default authorities. */
+  /** A PEM file, or a folder of PEM files, that replaces the default CAs. */
   readonly ca?: string;
-  /** The same in place of `ca`: certificates in PEM. */
+  /** CA certificates in PEM, as an alternative to `ca`. */
   readonly authorities?: string;
   /**
-   * SHA-256 of the peer's leaf certificate (DER) in hexadecimal; `sha256:` before it, colons and case do not
-   * matter. Without `ca` the pin replaces the check of authority, host name and dates; with `ca` both must hold.
+   * SHA-256 of the peer's leaf certificate (DER) in hexadecimal. A `sha256:` prefix, colons and case are ignored.
+   * Without `ca`, the pin replaces the checks of CA, host name and validity dates; with `ca`, all checks apply.
    */
   readonly pin?: string;
-  /** The name that the certificate must carry and that is asked for (SNI), where it is not the address's host. */
+  /** The name to send as SNI and verify in the certificate, if it differs from the address's host. */
   readonly serverName?: string;
-  /** PEM files for mutual TLS; the key's file must be its owner's alone (mode 0600). */
+  /** PEM files for mutual TLS. The key file must have mode 0600. */
   readonly clientCertificate?: string;
   readonly clientKey?: string;
-  /** In place of both files: a certificate and its key, in PEM. Whoever gives it wipes it, after the last request. */
+  /** A certificate and its key in PEM, instead of the two files. The caller wipes it after the last request. */
   readonly clientIdentity?: Secret;
   /** Connects through `kubectl port-forward`, to the port of `address`. No proxy is used then. */
   readonly pod?: PodSettings;
@@ -40,6 +40,6 @@ export interface PeerSettings {
   readonly ignoredProxyVariable?: string;
   /** The namespace that sessions start in (OpenBao). */
   readonly namespace?: string;
-  /** Milliseconds until a call is given up, all its tries together. Default 60,000. */
+  /** Timeout of a call in milliseconds, including all attempts. Default 60,000. */
   readonly timeout?: number;
 }

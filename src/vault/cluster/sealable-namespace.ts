@@ -25,17 +25,17 @@ export type PeerAuthenticator = (server: Peer) => Promise<LoginResult>;
 /** A cluster's peers as seen from one namespace. */
 export interface NamespacePeers {
   readonly peers: readonly Peer[];
-  /** A login on one of these peers, whose requests go to the namespace. */
+  /** Logs in to one of these peers. The session's requests go to the namespace. */
   login(peer: Peer): Promise<PeerSession>;
 }
 
 /**
- * The peers of a cluster in a namespace with a seal of its own: what they say of the seal, and what is given to it, is
- * the namespace's; clocks, leadership and storage are the server's. Sessions of `login` work in the namespace. With an
- * empty `namespace` the peers are the servers themselves, and sessions work in the root.
+ * Scopes a cluster's peers to a sealable namespace. Seal status and unsealing apply to the namespace; clocks,
+ * leadership and storage remain the server's. Sessions from `login` work in the namespace. With an empty `namespace`,
+ * the peers are the servers themselves and sessions work in the root.
  *
- * Status and unsealing of a namespace need a token in its parent (OpenBao 2.7.2: 403 without one), and nobody can log in
- * inside one that is sealed: logins are made in the namespace `home`, and kept for as long as the peer is open.
+ * A namespace's status and unsealing need a token in its parent (OpenBao 2.7.2: 403 without one), and a sealed
+ * namespace accepts no logins. Logins therefore happen in the namespace `home`, and are kept until the peer is closed.
  */
 export function scopePeersToNamespace(
   servers: readonly Peer[],
@@ -54,7 +54,7 @@ export function scopePeersToNamespace(
       const entry = entries.find((one) => one.peer === peer);
       if (entry === undefined) throw new QuorateError('bug', `${peer.name} is not a peer of this cluster`);
       const { session } = await atHome(entry.server);
-      // One token: closing either closes both.
+      // The sessions share one token: closing either closes both.
       const close = (): void => {
         session.close();
       };
@@ -63,12 +63,12 @@ export function scopePeersToNamespace(
   };
 }
 
-/** `/team/a/` as `team/a`. */
+/** Converts `/team/a/` to `team/a`. */
 function trimSlashes(namespace: string): string {
   return namespace.replace(/^\/+|\/+$/g, '');
 }
 
-/** The same server, whose sessions start in this namespace, whatever its settings say. */
+/** Returns the same server with sessions that start in `namespace`, regardless of its settings. */
 function startingIn(server: Peer, namespace: string): Peer {
   return {
     ...server,
@@ -89,7 +89,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
   let uuid: string | undefined;
   let known: SealStatus | undefined;
 
-  /** Logged in when it is first needed, and again when the server no longer knows the token. */
+  /** The session in `home`. Logs in on first use, and again when the server no longer knows the token. */
   let atHome: Promise<PeerSession> | undefined;
   const open = async (): Promise<PeerSession> => {
     atHome ??= logIn().then((session) => createReauthenticatingSession(session, logIn));
@@ -101,19 +101,19 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
     }
   };
 
-  /** A request in the parent. */
+  /** Sends a request in the parent namespace. */
   const ask = async (
     method: HttpMethod,
     path: string,
     body?: unknown,
     options?: VaultRequestOptions,
   ): Promise<VaultResponse> => {
-    // Where there are none, nothing is sent: the free edition of Vault would act in the root namespace.
+    // Fail first if namespaces are unsupported: Vault's free edition would act in the root namespace.
     await server.endpoint('namespaces');
     return (await open()).inNamespace(parent).request(method, path, body, options);
   };
 
-  /** The namespace's id, which a sealed one tells too; another one of the same name has another. */
+  /** Returns the namespace's UUID, which is readable while sealed and differs for a new namespace of the same name. */
   const identity = async (options?: VaultRequestOptions): Promise<string> => {
     if (uuid !== undefined) return uuid;
     const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
@@ -196,7 +196,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
   return peer;
 }
 
-/** A namespace that does not exist, as an uninitialised peer. */
+/** The status of a namespace that does not exist, reported as an uninitialised peer. */
 const MISSING_NAMESPACE_STATUS = {
   type: 'shamir',
   initialised: false,
@@ -222,7 +222,10 @@ interface Creation {
   ) => Promise<VaultResponse>;
 }
 
-/** Creates the namespace, which is sealed then. Its shares are told once: hexadecimal, with keys of OpenPGP messages. */
+/**
+ * Creates the namespace, which starts sealed. Its shares are returned once, in hexadecimal: OpenPGP messages if keys
+ * were given.
+ */
 async function create(
   { name, namespace, child, fromRoot, ask }: Creation,
   { shares, threshold, pgpKeys }: InitRequest,
@@ -296,8 +299,8 @@ function namespaceRefusal(
 }
 
 /**
- * The shares were right, and what is inside could not be loaded: so ends the unsealing of a namespace with a sealed one in
- * it after a restart, whose mounts the server then tries to read with the wrong key (OpenBao 2.7.2).
+ * Builds the error for correct shares when the namespace's contents cannot be loaded. This happens after a restart if
+ * it contains a sealed namespace, whose mounts the server tries to read with the wrong key (OpenBao 2.7.2).
  */
 function notLoaded(name: string, namespace: string): QuorateError {
   return new QuorateError(

@@ -6,18 +6,18 @@ export type ServerProduct = 'openbao' | 'vault';
 
 export const SERVER_PRODUCT_NAMES: Record<ServerProduct, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
 
-/** Which server a peer runs. */
+/** The product and version that a peer runs. */
 export interface ServerInfo {
   readonly flavour: ServerProduct;
-  /** Empty where the listener hides it (Vault from 1.16 on, `redact_version`). */
+  /** Empty if the listener redacts it (Vault 1.16 and later, `redact_version`). */
   readonly version: string;
-  /** Whether requests in a namespace are carried out there, and not in the root. */
+  /** Whether the server executes requests in the given namespace rather than in the root. */
   readonly hasNamespaces: boolean;
 }
 
 /**
- * Which path serves which purpose, on OpenBao from the named 2.x release on; earlier ones have Vault's (read in their
- * source). OpenBao 2.7.2 answers 405 to the legacy paths unless its listener re-enables them; Vault has none of
+ * The path for each operation. OpenBao has its own path from release 2.`since`, and Vault's before that (according to
+ * its source). OpenBao 2.7.2 returns 405 for the legacy paths unless its listener re-enables them; Vault has none of
  * OpenBao's (both observed).
  */
 const ENDPOINTS = {
@@ -30,12 +30,12 @@ const ENDPOINTS = {
 
 export type ProductSpecificEndpointName = keyof typeof ENDPOINTS;
 
-/** OpenBao's first release with namespaces; with a seal of their own they came later. */
+/** OpenBao's first release with namespaces. Sealable namespaces came later. */
 const FIRST_NAMESPACE_VERSION = '2.3';
 
 /**
- * The path that serves `purpose` on that server, without `/v1/`.
- * @throws QuorateError `server-unsupported` when it has none: namespaces with a seal of their own.
+ * Returns the path for `purpose` on the given server, without `/v1/`.
+ * @throws QuorateError `server-unsupported` if there is none, which applies to sealable namespaces.
  */
 export function resolveEndpointPath(
   { flavour, version }: Pick<ServerInfo, 'flavour' | 'version'>,
@@ -61,7 +61,7 @@ export function isVersionOlderThan(version: string, release: string): boolean {
   return major < releaseMajor || (major === releaseMajor && minor < releaseMinor);
 }
 
-/** Orders two versions by their numbers, as `localeCompare` orders texts. A suffix such as `+ent` does not count. */
+/** Compares two versions numerically, with a result like that of `localeCompare`. Ignores suffixes such as `+ent`. */
 export function compareVersions(one: string, other: string): number {
   const numbers = (version: string): string => /^[\d.]*/.exec(version)?.[0] ?? '';
   return numbers(one).localeCompare(numbers(other), 'en', { numeric: true });
@@ -70,11 +70,11 @@ export function compareVersions(one: string, other: string): number {
 type Answer = Readonly<Record<string, unknown>>;
 
 /**
- * Tells which server it is by its `sys/seal-status`, which every one answers, sealed or not. OpenBao has `commit_date`
- * from 2.6 on; before, it has `build_date`, as Vault does, and versions from 2.0 on, as Vault has them since 2026. Those
- * are told apart by their `sys/health`, in which Vault has fields since 1.16 that OpenBao never had.
- * @param health undefined where nobody has asked yet.
- * @returns undefined where it takes the health to tell.
+ * Identifies the product from `sys/seal-status`, which works even while sealed. OpenBao has `commit_date` from 2.6 on.
+ * Before that it has `build_date` like Vault, and 2.x versions like Vault since 2026. Such servers are distinguished by
+ * `sys/health`, in which Vault has had fields since 1.16 that OpenBao never had.
+ * @param health undefined if `sys/health` has not been read yet.
+ * @returns undefined if `health` is needed to decide.
  */
 export function identifyServer(sealStatus: Answer, health?: Answer): ServerInfo | undefined {
   const version = new ResponseFieldReader(sealStatus).label('version') ?? '';

@@ -2,8 +2,8 @@ import { BlockList, isIP, isIPv4 } from 'node:net';
 import { QuorateError } from '../../core/errors.ts';
 
 /**
- * Where a peer listens. `text` is the address as it was given, less what was copied with it; `base` is what every request's
- * path starts with (empty, or `/prefix`).
+ * A parsed peer address. `text` is the address as given, without a copied API or UI path. `base` is the prefix of every
+ * request path: empty or `/prefix`.
  */
 export interface ServerAddress {
   readonly text: string;
@@ -21,13 +21,13 @@ export interface ServerAddress {
 
 const MAX_SOCKET_PATH_BYTES = 107;
 
-/** Where the API and the web interface begin, below which a browser or an example may have been when it was copied. */
+/** An API or web UI path, which may have been copied with the address from a browser or an example. */
 const API_OR_UI_SUFFIX = /\/(?:v1\/?|v1\/(?:sys|auth)\/.*|ui(?:\/.*)?)$/;
 
 /**
- * Reads an address. Without a scheme it is https, as for the servers' own command lines. That of a page of the web
- * interface, or of a path of the API, is taken for the server's.
- * @throws QuorateError `usage` for what is no address, or one that holds a user, a query or a fragment.
+ * Parses a server address. As in `bao` and `vault`, the default scheme is https. A trailing API or web UI path is
+ * removed.
+ * @throws QuorateError `usage` for an invalid address, or one with a user, a query or a fragment.
  */
 export function parseServerAddress(text: string): ServerAddress {
   if (text.startsWith('unix://')) return unixAddress(text.slice('unix://'.length));
@@ -53,7 +53,7 @@ export function parseServerAddress(text: string): ServerAddress {
   };
 }
 
-/** Whether two addresses lead to the same place, however they are written. False for what is no address. */
+/** Reports whether two addresses are the same after normalisation. Returns false if either is invalid. */
 export function isSameAddress(one: string, other: string): boolean {
   try {
     const [a, b] = [parseServerAddress(one), parseServerAddress(other)];
@@ -94,7 +94,7 @@ function unixAddress(path: string): ServerAddress {
   };
 }
 
-// The address itself is not repeated: one with a password in it must not reach a screen.
+// Never quote the address: it may contain a password.
 function invalidAddressError(what: string): QuorateError {
   return new QuorateError('usage', `the server's address ${what}`, {
     hint: 'Use an address such as https://vault-1.example:8200.',

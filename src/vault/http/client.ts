@@ -22,7 +22,7 @@ export interface VaultRequest extends VaultRequestOptions {
   readonly body?: unknown;
   readonly token?: Secret | undefined;
   readonly namespace?: string | undefined;
-  /** As `TransportRequest` has it. */
+  /** See `TransportRequest`. */
   readonly sink?: (chunk: Uint8Array) => Promise<void>;
   readonly source?: UploadSource;
 }
@@ -33,7 +33,7 @@ export interface VaultResponseWithTiming extends VaultResponse {
   readonly receivedAt: number;
 }
 
-/** What travels through node-vault's options to our transport. */
+/** The options passed through node-vault to the transport. */
 interface Options {
   readonly path: string;
   readonly method: string;
@@ -43,16 +43,16 @@ interface Options {
   readonly uri?: string;
 }
 
-/** How long a rate limit is waited for, in milliseconds, by a call that names no time. */
+/** How long a rate-limited request is retried if the call sets no timeout. */
 const RATE_LIMIT_RETRY_TIMEOUT_MS = 60_000;
-/** How long a standby may take to follow the leader, and how soon it is asked again. */
+/** How long a standby may take to catch up with the active node, and the first retry delay. */
 const STANDBY_LAG_TIMEOUT_MS = 10_000;
 const FIRST_RETRY_DELAY_MS = 50;
 
 /**
- * Calls to one peer through node-vault 0.12.0, of which only the composing of the request is left: whatever it
- * would do with sockets, redirects, environment, tokens, logging, schemas or statuses is taken from it here.
- * The contract tests name each point. Only this file and api/commands.ts import node-vault.
+ * Sends requests to one peer through node-vault 0.12.0, which is used only to compose them. Its handling of sockets,
+ * redirects, environment variables, tokens, logging, schemas and statuses is disabled here, and the contract tests
+ * cover each point. Only this file and api/commands.ts import node-vault.
  */
 export class VaultClient {
   readonly transport: HttpTransport;
@@ -69,20 +69,20 @@ export class VaultClient {
       // Commands are resolved in api/commands.ts, before the session selects a peer.
       'commands': {},
       'debug': () => undefined,
-      // Its validator would walk bodies and keep what it found wrong; answers are checked by our own schemas.
+      // node-vault's validator would traverse bodies and retain invalid values. quorate validates responses itself.
       'tv4': { validate: () => true },
       'rpDefaults': { strictSSL: true },
       'request-promise': { defaults: () => (sent: Options) => this.#send(sent) },
     };
     this.#node = nodeVault(options as unknown as nodeVault.VaultOptions);
-    // An empty setting makes node-vault look into VAULT_TOKEN, VAULT_NAMESPACE and VAULT_PREFIX: undo that.
+    // For empty settings, node-vault falls back to VAULT_TOKEN, VAULT_NAMESPACE and VAULT_PREFIX. Undo that.
     Object.assign(this.#node, { token: undefined, namespace: undefined, pathPrefix: '' });
   }
 
   /**
-   * One request. Resolves for every HTTP status.
-   * @throws QuorateError as `HttpTransport`; `server-response` for a success that is no JSON; `usage` for a bad path;
-   *   `edge-refused`.
+   * Sends one request. Resolves for every HTTP status.
+   * @throws QuorateError as `HttpTransport`; `server-response` for a success that is not JSON; `usage` for an invalid
+   * path; `edge-refused`.
    */
   async call(call: VaultRequest): Promise<VaultResponseWithTiming> {
     const options: Options = {
@@ -113,19 +113,19 @@ export class VaultClient {
   }
 
   /**
-   * What a rate limit refuses, or a standby that lags behind, was not begun: it is asked again when the server says, or in
-   * a second where it does not (OpenBao 2.7.2, unless it was told to), until the call's time is up.
+   * Retries a request rejected by a rate limit or a lagging standby, which was not executed, until the call's timeout.
+   * After a rate limit it waits for Retry-After, or one second without that header (OpenBao 2.7.2 by default).
    */
   async #patiently(options: Options): Promise<TransportResponse> {
     const { path, source, timeout = RATE_LIMIT_RETRY_TIMEOUT_MS, impatient = false, signal } = options.call;
     for (let [waited, looks] = [0, 0]; ; looks += 1) {
       const reply = normaliseLagStatus(options.call, (await this.#node.request({ ...options })) as TransportResponse);
       const lags = reply.status === 412;
-      // A standby says of its health by the same status.
+      // `sys/health` on a standby also returns 429.
       const mayPass = lags || (reply.status === 429 && path !== 'sys/health' && !impatient);
       const wait =
         (lags ? Math.min(FIRST_RETRY_DELAY_MS * 2 ** looks, 1000) : retryAfter(reply)) * (1 + Math.random() / 4);
-      // What was streamed is gone.
+      // A streamed body cannot be resent.
       const isOver = waited + wait > (lags ? Math.min(timeout, STANDBY_LAG_TIMEOUT_MS) : timeout);
       if (!mayPass || source !== undefined || isOver) return reply;
       reply.body.fill(0);
@@ -134,7 +134,7 @@ export class VaultClient {
     }
   }
 
-  /** Node-vault's view of the reply is always a success without a path, so that it judges nothing. */
+  /** Sends the request. node-vault always sees a success without a path, so that it does not interpret the response. */
   async #send(options: Options): Promise<unknown> {
     const { origin, base } = this.transport.address;
     const { call, uri } = options;
@@ -188,14 +188,14 @@ export class VaultClient {
   }
 }
 
-/** A GET that makes something is told by that it may not be repeated. */
+/** Reports whether a request is a write. A GET that creates something is marked as not repeatable. */
 function isWrite({ method, repeatable }: VaultRequest): boolean {
   return repeatable === false || (method !== 'GET' && method !== 'LIST');
 }
 
 /**
- * A standby that has not followed so far says 412 (Vault Enterprise, for a new token too), or as OpenBao 2.7.2 does 429
- * without a word, where a rate limit has some: 412 for both.
+ * Normalises a lagging standby's response to 412. Vault Enterprise returns 412, also for a new token. OpenBao 2.7.2
+ * returns 429 without an error text, whereas a rate limit has one.
  */
 function normaliseLagStatus({ progress }: VaultRequest, reply: TransportResponse): TransportResponse {
   const isWordless =
@@ -203,10 +203,10 @@ function normaliseLagStatus({ progress }: VaultRequest, reply: TransportResponse
   return isWordless ? { ...reply, status: 412 } : reply;
 }
 
-/** `{"errors":[]}` and the end of the line. */
+/** The length of `{"errors":[]}` and a newline. */
 const EMPTY_ERROR_BODY_BYTES = 14;
 
-/** Milliseconds, at least a second. */
+/** Returns the Retry-After delay in milliseconds, at least one second. */
 function retryAfter({ headers }: TransportResponse): number {
   const text = headers['retry-after'];
   return typeof text === 'string' && /^\d{1,6}$/.test(text) ? Math.max(1, Number(text)) * 1000 : 1000;
@@ -230,8 +230,8 @@ function buildRequestHeaders(call: VaultRequest): Record<string, string> {
 }
 
 /**
- * Parsed JSON; null for no bytes; undefined for what is no JSON (the parser's error quotes its input: it is dropped).
- * Whole numbers beyond 2^53 become strings of their digits, for a double would change them.
+ * Parses JSON. Returns null for empty input and undefined for invalid JSON; the parser's error is dropped because it
+ * quotes the input. Integers beyond 2^53 become decimal strings, since a double would round them.
  */
 function parseJson(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return null;

@@ -15,14 +15,14 @@ import {
 } from './tls.ts';
 import { createTlsError } from './tls-errors.ts';
 
-/** An idle connection is dropped after this, so that a request seldom meets one the server has just closed. */
+/** Idle connections are closed after this time, so that a request rarely uses one that the server has just closed. */
 const IDLE_TIMEOUT_MS = 15_000;
-/** As many as a process that asks for many nodes or jobs at once has use for; a command has one or two. */
+/** Enough for a process that serves many MPC nodes or jobs at once. A typical command uses one or two. */
 const MAX_IDLE_CONNECTIONS = 64;
 
 /**
- * A request option of ours: ends a connection that is still being made. Node's own `signal` does not reach an agent,
- * and its request would wait for the connection before it ends.
+ * A custom request option that aborts a connection attempt. Node's `signal` does not reach the agent, so the request
+ * would not end before the connection is established.
  */
 export interface ConnectAbortOptions {
   readonly abandon?: AbortSignal;
@@ -41,16 +41,16 @@ interface ConnectionSettings {
   /** Needed for an https proxy. */
   readonly proxyContext: SecureContext | undefined;
   readonly ignoredProxyVariable: string | undefined;
-  /** Milliseconds for TCP and TLS together; a proxy gets as many for its tunnel. */
+  /** Timeout in milliseconds for the TCP and TLS handshakes together. A proxy tunnel gets the same again. */
   readonly timeout: number;
-  /** Told the leaf certificate's SHA-256 and verified name of each TLS connection that may be used. */
+  /** Called with the leaf certificate's SHA-256 and verified name for each accepted TLS connection. */
   readonly onCertificate: (fingerprint: string, name: string) => void;
 }
 
 /**
- * Keep-alive connections to one peer and nowhere else: whatever a request says, its host and port are the peer's.
- * A connection is handed out only after TLS, authority and pin are settled, so that no byte of a request leaves
- * before. Only the proxy of the settings is used, never that of HTTPS_PROXY or NODE_USE_ENV_PROXY.
+ * A keep-alive agent that connects only to one peer, ignoring the request's host and port. A connection is handed out
+ * only after the TLS handshake and the CA and pin checks, so that no request data is sent before them. Uses only the
+ * configured proxy, never HTTPS_PROXY or NODE_USE_ENV_PROXY.
  */
 export class PeerHttpAgent extends Agent {
   readonly #settings: ConnectionSettings;
@@ -63,7 +63,7 @@ export class PeerHttpAgent extends Agent {
   override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: Created): undefined {
     this.#open(options.abandon).then(
       (socket) => created?.(null, socket),
-      // Node's own type wants a socket with an error too; its code does not look at it.
+      // Node's types require a socket even with an error, but Node does not use it.
       (error: unknown) => created?.(error as Error, undefined as unknown as Duplex),
     );
     return undefined;
@@ -105,7 +105,7 @@ export class PeerHttpAgent extends Agent {
         clearTimeout(timer);
         signal?.removeEventListener('abort', onAbort);
         socket.off('error', onError).off('close', onClose);
-        // Until the request listens itself, and after a refusal, an error must not end the process.
+        // An error must not end the process before the request adds its listener, or after the connection is rejected.
         socket.on('error', () => undefined);
         if (error === undefined) {
           resolve(socket);
@@ -158,7 +158,7 @@ export class PeerHttpAgent extends Agent {
 
 const UNREACHABLE = { hint: 'Check that the server is running and that the address is correct.' };
 
-/** What system calls say, and what to look at. */
+/** The message and hint for each system error code. */
 const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hint: string]>> = {
   ECONNREFUSED: [
     'refused the connection',
@@ -187,7 +187,7 @@ const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hi
   EACCES: ['denies this user access to its socket', "Check the socket's permissions and group."],
 };
 
-/** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
+/** Converts a network or TLS error to a new QuorateError that keeps no reference to the original. */
 export function toConnectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
   if (error instanceof QuorateError) return error;
   if (proxy !== undefined) return mentionProxyInError(toConnectionError(name, error), proxy);
@@ -206,7 +206,7 @@ export function toConnectionError(name: string, error: unknown, proxy?: ForwardP
 }
 
 // Node's TLS codes are OpenSSL's verification names (CERT_HAS_EXPIRED, DEPTH_ZERO_SELF_SIGNED_CERT...), ERR_TLS_*,
-// ERR_SSL_*, and EPROTO where the other side does not speak TLS; system calls and the HTTP parser have E..., HPE_....
+// ERR_SSL_*, and EPROTO if the server does not use TLS. System errors start with E, HTTP parser errors with HPE_.
 function isTlsCode(code: string): boolean {
   return /CERT|^ERR_(TLS|SSL)|^EPROTO$|SIGNATURE|ISSUER|CRL|CHAIN|HOSTNAME_MISMATCH/.test(code);
 }

@@ -1,2 +1,2 @@
-/** Which header tells one write that is sent again from two: the servers can show it in their audit logs. */
+/** The header that distinguishes a resent write from a second write. Servers can include it in their audit logs. */
 export const IDEMPOTENCY_HEADER = 'Idempotency-Key';

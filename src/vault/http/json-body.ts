@@ -8,10 +8,9 @@ const BACKSLASH = 0x5c;
 const HEX = new TextEncoder().encode('0123456789abcdef');
 
 /**
- * `value` as JSON in UTF-8. A `Secret` anywhere in it becomes a JSON string that is written byte by byte: no
- * JavaScript string of it is ever made. Bigints become numbers; `undefined` fields are left out.
- * The caller wipes what is returned.
- * @throws QuorateError `bug` for what JSON has no form for (bytes, functions, NaN, a secret that is not UTF-8).
+ * Encodes `value` as UTF-8 JSON. A `Secret` is written as a JSON string byte by byte, without creating a JavaScript
+ * string. Bigints become numbers, and `undefined` fields are omitted. The caller wipes the result.
+ * @throws QuorateError `bug` for values that JSON cannot represent (bytes, functions, NaN, a secret that is not UTF-8).
  */
 export function encodeJsonBody(value: unknown): Uint8Array {
   const writer = new JsonWriter();
@@ -23,7 +22,7 @@ export function encodeJsonBody(value: unknown): Uint8Array {
   }
 }
 
-/** Every `Secret` in a request body, for striking them out of what comes back. */
+/** Collects every `Secret` in a request body, so that they can be masked in the response. */
 export function collectRequestBodySecrets(value: unknown): readonly Secret[] {
   if (value instanceof Secret) return [value];
   if (Array.isArray(value)) return value.flatMap(collectRequestBodySecrets);
@@ -31,7 +30,7 @@ export function collectRequestBodySecrets(value: unknown): readonly Secret[] {
   return [];
 }
 
-/** Grows by copying, and wipes each buffer that it leaves behind. */
+/** A JSON buffer that grows by copying and wipes each buffer that it replaces. */
 class JsonWriter {
   #buffer = new Uint8Array(INITIAL_BUFFER_BYTES);
   #length = 0;

@@ -51,7 +51,7 @@ export async function readAllListPages<R extends VaultResponse>(
     `the list of ${encodeApiPath(path)} on ${peerName} is incomplete: ${reason}`;
   const passOnRefusal = (reply: R): R => {
     if (reply.status === 403 || reply.status === 412 || reply.status === 429 || reply.status >= 500) return reply;
-    // Callers take some other statuses, such as 404 and 405, for an empty list.
+    // Callers treat some other statuses, such as 404 and 405, as an empty list.
     throw new QuorateError('server-response', incomplete(`a later request got status ${reply.status} and no keys`), {
       hint: 'Check that the mount still exists, and that no proxy rejects the query parameters after and limit.',
     });
@@ -61,7 +61,7 @@ export async function readAllListPages<R extends VaultResponse>(
     const larger = await send({ limit: String(firstKeys.length + 1) });
     if (larger.status === 200 || isEmptyPage(larger)) return first;
     if (larger.status !== 403 || isInvalidTokenResponse(larger)) return passOnRefusal(larger);
-    const reason = `a policy limits it to ${firstKeys.length} entries, and the server cannot return the next page`;
+    const reason = `a policy limits each page to ${firstKeys.length} entries, and the server cannot return the next page`;
     throw new QuorateError('denied', incomplete(reason), {
       hint: "Raise or remove pagination_limit for this path in the token's policies.",
     });

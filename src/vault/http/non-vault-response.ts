@@ -8,13 +8,13 @@ interface Reply {
   readonly body: Uint8Array;
 }
 
-/** What Go's server and nginx say on a port for https. */
+/** The message with which Go's server and nginx answer plain HTTP on an HTTPS port. */
 const TLS_PORT = /HTTP request (?:was sent )?to (?:an? )?HTTPS (?:server|port)/i;
-/** Pages of proxies for what they could not pass on (5xx) leave open what the server did: those are judged as replies. */
+/** A proxy's 5xx page leaves open whether the server executed the request, so it is treated as a normal response. */
 const WEB_PAGE_STATUSES = [200, 401, 403, 404];
 
 /**
- * Refuses what neither OpenBao nor HashiCorp Vault says, and names what does.
+ * Rejects a response that cannot come from the API of OpenBao or Vault, and names its likely source.
  * @throws QuorateError `server-response`. The server has not seen the request.
  */
 export function assertVaultResponse(name: string, address: ServerAddress, reply: Reply, isPod = false): void {

@@ -1,9 +1,9 @@
 import { QuorateError } from '../../core/errors.ts';
 
 /**
- * An API path (`sys/policies/acl/my policy`) as it is sent: each segment percent-encoded, so that `?`, `#`, `%`
- * and blanks are part of a name. A slash at the end stays. Segments `.` and `..`, empty ones and a slash at the
- * start are refused: servers resolve them, encoded or not, and would call something else.
+ * Percent-encodes each segment of an API path, so that `?`, `#`, `%` and spaces are part of a name. Keeps a trailing
+ * slash. Rejects `.`, `..`, empty segments and a leading slash: servers resolve them even when encoded, and would call
+ * another endpoint.
  * @throws QuorateError `usage`.
  */
 export function encodeApiPath(path: string): string {
@@ -18,7 +18,7 @@ export function encodeApiPath(path: string): string {
     .join('/');
 }
 
-/** One name as a path segment: a slash in it is encoded too. */
+/** Encodes a name as one path segment, including any slash in it. */
 export function encodePathSegment(segment: string): string {
   try {
     return encodeURIComponent(segment);
@@ -27,7 +27,7 @@ export function encodePathSegment(segment: string): string {
   }
 }
 
-/** `?a=b&c=d`, or nothing for no parameters. */
+/** Encodes parameters as `?a=b&c=d`, or as an empty string if there are none. */
 export function encodeQueryString(query: Readonly<Record<string, string>> = {}): string {
   const pairs = Object.entries(query).map(([key, value]) => `${encodePathSegment(key)}=${encodePathSegment(value)}`);
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;

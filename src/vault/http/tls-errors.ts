@@ -3,14 +3,14 @@ import { QuorateError } from '../../core/errors.ts';
 import { POD_ERROR_HINTS } from '../kubernetes/error-hints.ts';
 import { getVaultEnvVariableName } from '../cluster/detect-vault-or-bao-cli.ts';
 
-/** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
+/** Matches only safe characters in certificate names, which come from an unverified server and are printed. */
 const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
 const MAX_SHOWN_NAMES = 5;
 
 const formatCaHint = (): string =>
   `Specify its CA (ca in quorate.yaml, --ca or ${getVaultEnvVariableName('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
 
-/** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
+/** Messages by Node or OpenSSL error code; the first matching pattern applies. The reason follows the server's name. */
 const TLS_ERROR_MESSAGES: readonly (readonly [
   code: RegExp,
   fault: (shown: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
@@ -72,7 +72,10 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
   ],
 ];
 
-/** An error for a connection that TLS refused. @param shown the certificate of the other side, where it came to that. */
+/**
+ * Builds the error for a failed TLS connection.
+ * @param shown the server's certificate, if one was received.
+ */
 export function createTlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
   const [, describe, podHint] = TLS_ERROR_MESSAGES.find(([pattern]) => pattern.test(code)) ?? [];
   const known = describe?.(shown);
@@ -80,7 +83,7 @@ export function createTlsError(name: string, code: string, shown?: X509Certifica
   return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
 }
 
-/** `: a.example, 10.0.0.1`, or nothing where it has none. */
+/** Formats a certificate's names as `: a.example, 10.0.0.1`, or as an empty string if it has none. */
 function formatCertificateNames(shown: X509Certificate | undefined): string {
   const names = [...(shown?.subjectAltName ?? '').matchAll(NAME)].map(([, name]) => name ?? '');
   if (names.length === 0) return '';

@@ -22,7 +22,7 @@ import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
 import type { PeerSettings } from '../cluster/peer-settings.ts';
 import { createTlsError } from './tls-errors.ts';
 
-/** What a TLS connection to one peer is made with. */
+/** The TLS configuration for connections to one peer. */
 export interface PeerTlsConfig {
   readonly context: SecureContext;
   /** The name or address that the certificate must be for. */
@@ -31,22 +31,22 @@ export interface PeerTlsConfig {
   readonly podNames: readonly string[];
   /** Lower-case hexadecimal. */
   readonly pin: string | undefined;
-  /** False when the pin stands in for authority, name and dates. */
+  /** False if the pin replaces the checks of CA, name and validity dates. */
   readonly checkAuthority: boolean;
 }
 
 const MAX_PEM_BYTES = 4 << 20;
 
 /**
- * Reads the files that `settings` names.
- * @throws QuorateError `file-missing`, `file-mode` (the client's key), `file-invalid` (no certificate, no usable
- * key), `usage` (a pin that is none, a certificate without its key).
+ * Loads the TLS configuration from the files named in `settings`.
+ * @throws QuorateError `file-missing`, `file-mode` (the client key), `file-invalid` (no certificate or no usable key),
+ * `usage` (an invalid pin, or a certificate without its key).
  */
 export async function loadPeerTlsConfig(settings: PeerSettings, address: ServerAddress): Promise<PeerTlsConfig> {
   const pin = settings.pin === undefined ? undefined : parseCertificatePin(settings.pin);
   const ca = await readConfiguredCas(settings);
   return {
-    // A pin alone needs no authority at all.
+    // A pin alone needs no CA.
     context: await secureContext(settings, ca ?? (pin === undefined ? undefined : [])),
     expected: settings.serverName ?? address.host,
     podNames: settings.serverName === undefined ? (settings.pod?.dnsNames ?? []) : [],
@@ -77,9 +77,9 @@ async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<rea
 }
 
 /**
- * Starts a TLS connection. The caller waits for `secureConnect` and then calls `refusal` before it sends a byte.
- * Node judges the certificate, and does not end the connection itself: what it refuses could then not be looked at.
- * NODE_TLS_REJECT_UNAUTHORIZED means nothing here.
+ * Starts a TLS connection. The caller must wait for `secureConnect` and call `findTlsVerificationError` before sending
+ * anything. Node verifies the certificate but does not close the connection, so that a rejected certificate can be
+ * inspected. NODE_TLS_REJECT_UNAUTHORIZED has no effect.
  * @param tunnel a connection to the peer through a proxy or kubectl.
  */
 export function openTlsConnection(address: ServerAddress, identity: PeerTlsConfig, tunnel?: Socket): TLSSocket {
@@ -112,20 +112,20 @@ export function findPodNameInCertificate(
   );
 }
 
-/** SHA-256 of the leaf certificate that the other side of `socket` showed, in hexadecimal. */
+/** Returns the SHA-256 of the peer's leaf certificate, in hexadecimal. */
 export function getLeafFingerprint(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerX509Certificate();
   return certificate?.fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
-/** Why a connection that was made must not be used, or undefined when it may. */
+/** Returns the error that forbids using an established connection, or undefined if the peer is verified. */
 export function findTlsVerificationError(
   name: string,
   socket: TLSSocket,
   identity: PeerTlsConfig,
   isPod = false,
 ): QuorateError | undefined {
-  // Node's code for it, which its types take for an error.
+  // `authorizationError` is a code string, although Node's types declare an Error.
   if (identity.checkAuthority && !socket.authorized)
     return createTlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
   if (identity.pin === undefined || getLeafFingerprint(socket) === identity.pin) return undefined;
@@ -134,7 +134,10 @@ export function findTlsVerificationError(
   });
 }
 
-/** A pin as 64 lower-case hexadecimal digits. @throws QuorateError `usage`. */
+/**
+ * Normalises a pin to 64 lower-case hexadecimal digits.
+ * @throws QuorateError `usage`.
+ */
 export function parseCertificatePin(text: string): string {
   const digits = text
     .trim()
@@ -149,7 +152,7 @@ export function parseCertificatePin(text: string): string {
   return digits;
 }
 
-/** All certificates of a file, or of the files in a folder (those without a certificate are passed over), in PEM. */
+/** Reads all PEM certificates from a file or from the files in a folder, skipping files that contain none. */
 async function readAuthorities(path: string): Promise<readonly string[]> {
   const certificates: string[] = [];
   for (const file of filesAt(path)) {
@@ -166,7 +169,7 @@ function parseValidCertificates(bytes: Uint8Array, place: string): readonly stri
   throw new QuorateError('file-invalid', `${place} contains an invalid certificate`);
 }
 
-/** `path` itself, or the files in it where it is a folder. */
+/** Returns `path` itself, or its files if it is a folder. */
 function filesAt(path: string): readonly string[] {
   try {
     if (!statSync(path).isDirectory()) return [path];
@@ -196,7 +199,7 @@ function isCertificate(pem: string): boolean {
   }
 }
 
-/** For all peers without a CA, a pin or a client certificate: reading all those authorities takes longer than a request. */
+/** Shared by all peers without a CA, pin or client certificate: loading the default CAs takes longer than a request. */
 let ordinary: SecureContext | undefined;
 
 async function secureContext(settings: PeerSettings, ca: readonly string[] | undefined): Promise<SecureContext> {
@@ -211,7 +214,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
     createSecureContext({
       minVersion: 'TLSv1.2',
       ca: [...(ca ?? loadDefaultCaCertificates())],
-      // What is named is trusted, be it the authority that issued the certificate and not the root above it.
+      // Trust a configured CA even if it is an intermediate and not the root.
       allowPartialTrustChain: true,
       ...own,
     });

@@ -14,21 +14,24 @@ import { streamUploadBody } from './upload.ts';
 
 export interface TransportRequest {
   readonly method: string;
-  /** What follows the origin: `/v1/sys/health?a=b`, encoded already. */
+  /** The encoded path and query, such as `/v1/sys/health?a=b`. */
   readonly target: string;
   readonly headers: Readonly<Record<string, string>>;
-  /** Sent as it is; the caller wipes it when the promise has settled. */
+  /** Sent unchanged. The caller wipes it after the promise has settled. */
   readonly body?: Uint8Array;
-  /** Sent piece by piece in place of `body`, with its size as Content-Length. Never with `repeatable`. */
+  /** Streamed instead of `body`, with its size as Content-Length. Not allowed with `repeatable`. */
   readonly source?: UploadSource;
-  /** Whether sending it twice does no harm. Only then a broken connection is tried again, or a redirect followed. */
+  /** Whether the request is safe to send twice. Only then is it retried after a broken connection, or redirected. */
   readonly repeatable: boolean;
-  /** Milliseconds for everything: connecting, both tries, a redirect, the whole reply. */
+  /** Overall timeout in milliseconds, covering connection, both attempts, a redirect and the whole response. */
   readonly timeout?: number;
   readonly signal?: AbortSignal | undefined;
-  /** Called right before the first byte goes out on a connection that is proved. */
+  /** Called just before the first byte is sent on a verified connection. */
   readonly onSent?: () => void;
-  /** Takes the body of a success piece by piece, however large; the reply's `body` is then empty. Never with `repeatable`. */
+  /**
+   * Receives the body of a 200 response in chunks, without a size limit; `body` is then empty. Not allowed with
+   * `repeatable`.
+   */
   readonly sink?: (chunk: Uint8Array) => Promise<void>;
 }
 
@@ -37,7 +40,7 @@ export interface TransportResponse {
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The caller wipes it. */
   readonly body: Uint8Array;
-  /** Local clock, milliseconds: when the request left, when the reply's head came. */
+  /** Local times in milliseconds at which the request was sent and the response headers arrived. */
   readonly sentAt: number;
   readonly receivedAt: number;
 }
@@ -49,12 +52,12 @@ const MAX_ATTEMPTS = 2;
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 
 /**
- * HTTP to one peer. Every fault is a fresh QuorateError: `server-unreachable`, `server-timeout`, `server-identity`,
- * `server-redirect`, `server-response` (too large, no HTTP), `cancelled`; before the first connection also what
- * `loadPeerTlsConfig` throws. Any HTTP status but a redirect is a reply.
+ * HTTP transport to one peer. Every error is a new QuorateError: `server-unreachable`, `server-timeout`,
+ * `server-identity`, `server-redirect`, `server-response` (too large, or not HTTP), `cancelled`, or before the first
+ * connection an error of `loadPeerTlsConfig`. Any HTTP status except a redirect is returned as a response.
  *
- * A redirect is followed once, only for a repeatable request, and only within the peer's own origin: a token never
- * goes to another server, nor from https to http.
+ * A redirect is followed once, only for a repeatable request and only within the peer's origin, so that a token never
+ * goes to another server or from https to http.
  *
  * NODE_DEBUG=http prints headers from inside Node, which no code can prevent: the launcher clears that variable.
  */
@@ -165,7 +168,7 @@ export class HttpTransport {
     );
   }
 
-  /** The new target within the same origin and API, or undefined for any other. */
+  /** Returns the redirect's target if it is within the same origin and API, otherwise undefined. */
   #redirectTarget(reply: TransportResponse): string | undefined {
     const location = reply.headers['location'];
     if (typeof location !== 'string') return undefined;
@@ -201,7 +204,7 @@ export class HttpTransport {
             ? readResponseBody(incoming, name)
             : streamResponseBody(incoming, name, sink);
         taken.then((body) => {
-          // Answered before it had read everything: the rest is not wanted.
+          // The server responded before reading the whole body, so stop sending.
           if (!outgoing.writableEnded) outgoing.destroy();
           resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body, sentAt, receivedAt });
         }, fail);
@@ -227,7 +230,7 @@ export class HttpTransport {
     try {
       return httpRequest(options);
     } catch {
-      // Only a header or path with characters that HTTP cannot carry gets here; Node's error would quote it.
+      // Caused only by a header or path with characters that are invalid in HTTP. Node's error would quote the value.
       throw new QuorateError('usage', 'a token, namespace or path contains a character that is not valid in HTTP');
     }
   }
@@ -272,7 +275,7 @@ function throwIfStopped(signal: AbortSignal): void {
   if (signal.aborted) throw signal.reason as QuorateError;
 }
 
-/** The whole body. A reply that is cut off, or longer than 32 MiB, is an error. */
+/** Reads the whole body. A truncated response, or one larger than 32 MiB, is an error. */
 function readResponseBody(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
@@ -285,7 +288,7 @@ function readResponseBody(incoming: IncomingMessage, name: string): Promise<Uint
     });
     incoming.once('error', reject);
     incoming.once('close', () => {
-      // It comes after a whole reply too, when an error that nobody wants would be made in vain.
+      // `close` also fires after a complete response; avoid creating an unused error then.
       if (incoming.complete) return;
       reject(new QuorateError('server-unreachable', `${name} closed the connection before its response was complete`));
     });
@@ -298,7 +301,7 @@ function readResponseBody(incoming: IncomingMessage, name: string): Promise<Uint
   });
 }
 
-/** The whole body into `sink`, one piece after the other. A body that is cut off is an error, whatever was taken. */
+/** Streams the body into `sink`. A truncated body is an error, even if `sink` has received part of it. */
 async function streamResponseBody(
   incoming: IncomingMessage,
   name: string,

@@ -3,9 +3,9 @@ import { QuorateError } from '../../core/errors.ts';
 import type { UploadSource } from '../cluster/peer.ts';
 
 /**
- * Sends the whole of `source` and ends the request, holding one piece at a time. Resolves early when the request is
- * over before (refused, broken): whoever listens to the request learns why.
- * @throws QuorateError `file-invalid` when the source has other than `size` bytes; whatever the source throws.
+ * Streams `source` one chunk at a time and ends the request. Resolves early if the request was rejected or broke; the
+ * request's listeners get the reason.
+ * @throws QuorateError `file-invalid` if the source does not yield exactly `size` bytes; any error from the source.
  */
 export async function streamUploadBody(outgoing: ClientRequest, source: UploadSource, name: string): Promise<void> {
   let sent = 0;
@@ -19,7 +19,7 @@ export async function streamUploadBody(outgoing: ClientRequest, source: UploadSo
   outgoing.end();
 }
 
-/** Also when the request ends, after which nothing drains any more. */
+/** Waits until the request drains, closes or fails. */
 function drained(outgoing: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {

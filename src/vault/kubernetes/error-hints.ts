@@ -2,7 +2,7 @@
 export const POD_PLAINTEXT_NOTICE =
   'The pods have no TLS: shares and tokens pass in plaintext through kubectl, the Kubernetes API server and the node.';
 
-/** The fixes for a pod, whose address the user does not write. */
+/** Hints for pods, whose addresses the user does not configure. */
 export const POD_ERROR_HINTS = {
   noTls: `${POD_PLAINTEXT_NOTICE} Enable TLS in the pods, or accept this: accept-plaintext: true under kubernetes in quorate.yaml, or quorate adopt --accept-plaintext.`,
   hasTls: 'Remove accept-plaintext, and specify the CA certificate: ca in quorate.yaml, or quorate adopt --ca FILE.',

@@ -11,8 +11,8 @@ const MAX_QUOTED_CHARACTERS = 200;
 const NOT_FOUND_STATUS = 127;
 
 /**
- * Becomes kubectl, and leaves a subshell that kills the process group at the end of standard input. That pipe closes
- * when kubectl exits, and when quorate exits or is killed.
+ * Execs kubectl, and leaves a subshell that kills the process group when standard input ends. That pipe closes when
+ * kubectl exits, and when quorate exits or is killed.
  */
 const GUARD_SCRIPT = `exec 3<&0; { read -r _ <&3; kill -s KILL 0; } >/dev/null 2>&1 &
 exec kubectl "$@" </dev/null 3<&-`;

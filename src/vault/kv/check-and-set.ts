@@ -3,30 +3,33 @@ import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { toResponseError } from '../responses/errors.ts';
 import type { VaultResponse, PeerSession } from '../cluster/peer.ts';
 
-/** An entry of a KV store, version 2, that several write: only ever with check-and-set, so that no write hides another. */
+/** A KV version 2 entry with several writers. All writes use check-and-set, so that none overwrites another unseen. */
 export interface KvV2Location {
   readonly mount: string;
   readonly path: string;
-  /** What to do where the store is missing, or closed to this login; by default the mount or the rule that is needed. */
+  /** Hint for a missing KV store or denied access. By default it names the required mount or policy rule. */
   readonly hint?: string;
 }
 
-/** Whoever asks: a login at one server, or at those of a cluster. */
+/** A session on one server or on a cluster. */
 export type VaultRequester = Pick<PeerSession, 'request'>;
 
-/** `version` counts on when an entry was deleted; 0 where there never was one. `data` is undefined where there is none. */
+/**
+ * `version` survives deletion and is 0 if the entry never existed. `data` is undefined if the entry is missing or
+ * deleted.
+ */
 export interface KvV2Entry {
   readonly version: number;
   readonly data: unknown;
 }
 
-/** Others may come between reading and writing; so many of them in a row are no accident. */
+/** Allows for conflicts with concurrent writers. This many in a row indicates a persistent problem. */
 const MAX_CAS_ATTEMPTS = 24;
 
 /**
- * The entry as it is now.
- * @throws QuorateError `server-unsupported` (no KV store of version 2 there), `denied`, `sealed`, `server-error`, and as a
- * session does.
+ * Reads the current version of an entry.
+ * @throws QuorateError `server-unsupported` (no KV version 2 store at the mount), `denied`, `sealed`, `server-error`,
+ * and as a session does.
  */
 export async function readKvV2Entry(
   session: VaultRequester,
@@ -38,22 +41,22 @@ export async function readKvV2Entry(
   const data = field(reply.body, 'data');
   const version = field(field(data, 'metadata'), 'version');
   if (reply.status === 404) {
-    // Without a word it is a store without the entry; one that was deleted says its version; a mount that is not
-    // there is told in words: `no handler for route` (both servers).
+    // A 404 has the version for a deleted entry, no error text for a missing entry, and `no handler for route` for a
+    // missing mount (both servers).
     if (typeof version === 'number') return { version, data: undefined };
     if (reply.errors.length === 0) return { version: 0, data: undefined };
     throw missingKvMountError(place);
   }
   if (reply.status !== 200) throw refused('GET', place, reply);
-  // A store of version 1 has no versions, and no check-and-set.
+  // A KV version 1 store has no versions and no check-and-set.
   if (typeof version !== 'number') throw missingKvMountError(place);
   return { version, data: field(data, 'data') ?? undefined };
 }
 
 /**
- * Brings the entry to what `change` makes of it, which is asked again when somebody else wrote meanwhile, and when a
- * reply was lost: it must find its own change there and return undefined, which ends this.
- * @throws QuorateError `outcome-unknown` when it could not be settled; whatever `change` throws; as `readKvV2Entry`.
+ * Updates an entry to the result of `change`. After each write, including a conflict or a lost response, the entry is
+ * read and `change` is called again. It must recognise its own change and return undefined, which ends the loop.
+ * @throws QuorateError `outcome-unknown` if the write cannot be confirmed; any error from `change`; as `readKvV2Entry`.
  */
 export async function updateKvV2Entry(
   session: VaultRequester,
@@ -66,7 +69,7 @@ export async function updateKvV2Entry(
     const changed = await change(data, version);
     if (changed === undefined) return;
     await writeOnce(session, place, version, changed, signal);
-    // Whatever came of it, a write counts only when it was read back.
+    // Whatever its response, a write counts only once it has been read back.
     if (tries > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * 20 * tries));
   }
   throw new QuorateError('outcome-unknown', `could not confirm the write to ${dataPath(place)} by reading it back`, {
@@ -75,9 +78,10 @@ export async function updateKvV2Entry(
 }
 
 /**
- * Replaces version `version`, where that is still the last. A lost reply is settled by reading, so `data` must have
- * something in it that no other writer's has.
- * @returns whether it did: false when somebody else was faster. @throws as `readKvV2Entry`.
+ * Replaces version `version` if it is still the latest. A lost response is resolved by reading back, so `data` must
+ * contain something unique to this writer.
+ * @returns whether the write succeeded; false if another writer was first.
+ * @throws as `readKvV2Entry`.
  */
 export async function checkAndSetKvV2Entry(
   session: VaultRequester,
@@ -90,7 +94,7 @@ export async function checkAndSetKvV2Entry(
   return isDeepStrictEqual((await readKvV2Entry(session, place, signal)).data, data);
 }
 
-/** Whether the server said that it is written; otherwise nobody knows before it is read. */
+/** Writes once and returns whether the server confirmed it. If not, only reading back shows the outcome. */
 async function writeOnce(
   session: VaultRequester,
   place: KvV2Location,

@@ -7,20 +7,23 @@ import { unwrapResponseData } from '../responses/parse.ts';
 import { getVaultCliName } from '../cluster/detect-vault-or-bao-cli.ts';
 import type { VaultRequester } from './check-and-set.ts';
 
-/** A KV store: the mount of a secrets engine. */
+/** The mount of a KV secrets engine. */
 export interface KvMount {
-  /** Its path, without a slash at the end. */
+  /** The mount path, without a trailing slash. */
   readonly mount: string;
-  /** Whether it is of version 2, which keeps versions and metadata. */
+  /** Whether this is KV version 2, which keeps versions and metadata. */
   readonly isVersioned: boolean;
 }
 
-/** Servers answer alike for a mount that is not there, and one that somebody may not see (OpenBao 2.7.2, Vault 1.14.0). */
+/**
+ * Servers give this response both for a missing mount and for one that the token may not see (OpenBao 2.7.2, Vault
+ * 1.14.0).
+ */
 const PREFLIGHT = /preflight capability check/;
 
 /**
- * The store that has this path, as `bao kv get` takes it. A slash at its end changes nothing.
- * @throws QuorateError `denied` (also where nothing is), `server-error`, `sealed`.
+ * Finds the KV store that contains `path`, given as for `bao kv get`. A trailing slash is ignored.
+ * @throws QuorateError `denied` (also if nothing is mounted there), `server-error`, `sealed`.
  */
 export async function findKvMount(asker: VaultRequester, path: string, options: VaultRequestOptions): Promise<KvMount> {
   const [method, asked] = apiCall('readMountOfPath', { path });
@@ -49,7 +52,10 @@ export async function findKvMount(asker: VaultRequester, path: string, options: 
   );
 }
 
-/** All that this login may see something of. @throws QuorateError `denied`, `server-error`, `sealed`. */
+/**
+ * Lists the KV stores that are visible to the token.
+ * @throws QuorateError `denied`, `server-error`, `sealed`.
+ */
 export async function listKvMounts(asker: VaultRequester, options: VaultRequestOptions): Promise<readonly KvMount[]> {
   const [method, asked] = apiCall('readVisibleMounts');
   const reply = await asker.request(method, asked, undefined, options);
@@ -59,7 +65,7 @@ export async function listKvMounts(asker: VaultRequester, options: VaultRequestO
   return Object.entries(mounts).flatMap(([path, mount]) => parseKvMount(path, mount) ?? []);
 }
 
-/** Undefined for another engine. */
+/** Returns undefined if the mount is not a KV engine. */
 function parseKvMount(path: string, mount: unknown): KvMount | undefined {
   if (!isRecord(mount) || (mount['type'] !== 'kv' && mount['type'] !== 'generic')) return undefined;
   const { options } = mount;

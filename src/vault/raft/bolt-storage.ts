@@ -3,17 +3,17 @@ import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 
 /*
- * What a peer has on its disk, without asking it: bbolt's file, as Raft has applied it so far. Both servers put every
- * entry of their storage into one bucket of it. The peer may be running, and writing.
+ * Reads a peer's Raft storage directly from its bbolt file, as applied so far. Both servers keep all storage entries in
+ * one bucket. The peer may be running and writing to the file.
  */
 
 const MAGIC = 0xed0cdaed;
-/** Of a page, and of each element at its beginning. */
+/** Sizes in bytes of a page header and of each element that follows it. */
 const [HEADER, ELEMENT] = [16, 16];
 const LEAF = 2;
-/** How often a file is read that changes meanwhile. */
+/** Limits the attempts to read a file that changes during the read. */
 const MAX_READ_ATTEMPTS = 50;
-/** No page is longer than what the servers let one entry have. */
+/** Upper bound for a page, based on the servers' size limit for one entry. */
 const MAX_PAGE_BYTES = 64 << 20;
 
 interface Meta {
@@ -23,11 +23,9 @@ interface Meta {
 }
 
 /**
- * Values in the storage of a peer, as the server has put them there; those are left out that it does not have, and all
- * while it has no storage.
- * @param folder the `path` of its `storage "raft"` stanza.
- * @throws QuorateError `file-invalid` when the file is damaged, or changes too fast; `file-missing` when it may not
- *   be read.
+ * Reads raw values from a peer's Raft storage. Missing keys are omitted; without a storage file, the result is empty.
+ * @param folder the `path` of the peer's `storage "raft"` stanza.
+ * @throws QuorateError `file-invalid` if the file is corrupt or changes too fast; `file-missing` if it is not readable.
  */
 export async function readRaftStorage(
   folder: string,
@@ -46,7 +44,7 @@ export async function readRaftStorage(
         if (error instanceof RangeError) return undefined;
         throw error;
       });
-      // What a transaction has freed, only the one after it writes over.
+      // Pages freed by a transaction are overwritten only by the next one.
       const after = await newestMeta(file);
       if (before.transaction !== after.transaction) continue;
       if (values === undefined) throw new QuorateError('file-invalid', `${path} is corrupt`);
@@ -84,7 +82,7 @@ async function readValues(
   const values = new Map<string, Uint8Array>();
   const bucket = await findValue(file, pageSize, root, 'data');
   const top = bucket === undefined ? 0 : Number(bucket.readBigUInt64LE(0));
-  // A bucket without a page of its own is too small for what a server stores.
+  // An inline bucket, which has no page of its own, is too small to hold a server's data.
   if (top === 0) return values;
   for (const key of keys) {
     const value = await findValue(file, pageSize, top, key);
@@ -93,7 +91,10 @@ async function readValues(
   return values;
 }
 
-/** Goes down the tree from a page. @throws RangeError where there is no tree. */
+/**
+ * Searches the B+tree from page `top` for a key.
+ * @throws RangeError if the pages do not form a valid tree.
+ */
 async function findValue(file: FileHandle, pageSize: number, top: number, key: string): Promise<Buffer | undefined> {
   const wanted = Buffer.from(key);
   let id = top;
@@ -112,7 +113,7 @@ async function findValue(file: FileHandle, pageSize: number, top: number, key: s
       const order = Buffer.compare(page.subarray(start, end), wanted);
       if (isLeaf && order === 0) return page.subarray(end, end + page.readUInt32LE(element + 12));
       if (isLeaf) continue;
-      // The child whose first key is the last one that is not behind it.
+      // Descend into the last child whose first key is not greater than the wanted key.
       if (order <= 0 || next === undefined) next = Number(page.readBigUInt64LE(element + 8));
       if (order > 0) break;
     }

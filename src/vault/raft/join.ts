@@ -41,7 +41,7 @@ export async function joinRaftCluster(
   } finally {
     session.close();
   }
-  // Its retry_join may have been faster.
+  // The peer's retry_join may have joined it in the meantime.
   if ((await peer.sealStatus({ signal })).initialised) return false;
   throw new QuorateError('server-error', `${peer.name} cannot join ${active.name}: ${reason}`, {
     hint: `Read the log of ${peer.name}, and check that it can reach ${addresses.join(' or ') || active.name}. If the listener requires client certificates, configure retry_join with one.`,

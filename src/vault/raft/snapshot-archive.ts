@@ -2,7 +2,7 @@ import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { QuorateError } from '../../core/errors.ts';
 
-/** A piece of a file in a snapshot. */
+/** A chunk of a file in a snapshot. */
 export interface SnapshotFileChunk {
   /** `state.bin` is the storage; `meta.json` comes before it, and two files with checksums after it. */
   readonly file: string;
@@ -11,20 +11,20 @@ export interface SnapshotFileChunk {
   readonly modified: number;
 }
 
-/** The checksums as the server's seal has encrypted them, whichever seal that is. */
+/** The snapshot's last file: the checksums, encrypted by the server's seal of whatever type. */
 const LAST_FILE = 'SHA256SUMS.sealed';
 const TAR_BLOCK_BYTES = 512;
 
 /**
- * The files in a Raft snapshot of either server (a tar archive under gzip), piece by piece.
- * @throws QuorateError `file-invalid` at the end, when that is not the end of a whole snapshot; whatever `compressed`
- *   throws.
+ * Yields the files of a Raft snapshot (a gzipped tar archive, on both servers) in chunks.
+ * @throws QuorateError `file-invalid` if the input is not a complete snapshot, possibly only at its end; any error from
+ * `compressed`.
  */
 export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotFileChunk> {
   const archive = pipeline(compressed, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
   let header = Buffer.alloc(0);
   let [file, left, padding, modified] = ['', 0, 0, 0];
-  /** What stands before the header of a file whose size has no room in that: 8 GiB and more. */
+  /** The PAX extended header that precedes a file of 8 GiB or more, whose size does not fit the normal header. */
   let extension = '';
   try {
     for await (let chunk of archive) {

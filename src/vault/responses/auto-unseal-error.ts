@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { VaultResponse } from '../cluster/peer.ts';
 
-/** What to do, and what not to do, when the HSM or key service of an auto-unseal seal fails. */
+/** Hint for a failure of the HSM or KMS behind an auto-unseal seal. */
 export const AUTO_UNSEAL_FAILURE_HINT =
   'Do not restart or seal any peer that is still unsealed. Restore access to the HSM or KMS key that the seal stanza specifies.';
 
@@ -9,8 +9,8 @@ export const AUTO_UNSEAL_FAILURE_HINT =
 export class AutoUnsealError extends QuorateError {}
 
 /**
- * Recognises the answer to the last recovery share when the seal fails. It has status 400 and starts with `invalid key`,
- * like the answer to wrong shares (OpenBao 2.7.2, Vault 2.0.1).
+ * Recognises the response to the last recovery share when the seal fails. Like the response to wrong shares, it has
+ * status 400 and starts with `invalid key` (OpenBao 2.7.2, Vault 2.0.1).
  */
 export function findAutoUnsealError(
   peer: string,

@@ -5,9 +5,9 @@ import type { VaultResponse } from '../cluster/peer.ts';
 type ErrorResponse = Pick<VaultResponse, 'status' | 'errors'>;
 
 /**
- * Whether a denial means that the server does not know the token, so that it has ended. OpenBao and Vault 1.14 then say
- * `permission denied` alone; Vault 1.21 and 2.0 add `invalid token`. A live token without a policy for the call gets
- * `1 error occurred`, or from the lookup of a mount a failed `preflight capability check`.
+ * Reports whether a 403 means that the server does not know the token. OpenBao and Vault 1.14 then return only
+ * `permission denied`; Vault 1.21 and 2.0 add `invalid token`. A valid token without a policy for the request gets `1
+ * error occurred`, or a failed `preflight capability check` from a mount lookup.
  */
 export const isInvalidTokenResponse = ({ status, errors }: ErrorResponse): boolean =>
   status === 403 &&
@@ -15,23 +15,23 @@ export const isInvalidTokenResponse = ({ status, errors }: ErrorResponse): boole
     !errors.some((line) => /errors? occurred|preflight/.test(line)));
 
 /**
- * A standby that knows nobody to pass a request on to, as in an election: nothing was done. OpenBao 2.7.2 and Vault 1.14.0
- * say `local node not active but active cluster node not found`.
+ * Reports whether a standby had no active node to forward to, as during an election. The request was not executed.
+ * OpenBao 2.7.2 and Vault 1.14.0 return `local node not active but active cluster node not found`.
  */
 export const isNoActiveNodeResponse = ({ status, errors }: ErrorResponse): boolean =>
   status === 500 && errors.some((line) => /not active|no active|standby/i.test(line));
 
 /**
- * What a refusal means that has no meaning of its own for who asked: `denied` (403), `rate-limited` (429), `not-ready` (412, a
- * standby that lags behind), `sealed` (503 of a sealed server or namespace), `server-error` for the rest.
+ * Converts a failed response that the caller does not handle itself: `denied` (403), `rate-limited` (429), `not-ready`
+ * (412, a lagging standby), `sealed` (503 from a sealed server or namespace), otherwise `server-error`.
  * @param who the peer's name, or `the server`.
- * @param asked such as `GET sys/mounts`.
- * @param hint what to do about a `denied` of a token that lives, or a `server-error`, in place of the general advice.
+ * @param asked the request, such as `GET sys/mounts`.
+ * @param hint replaces the default hint for a `denied` with a valid token, or for a `server-error`.
  */
 export function toResponseError(who: string, asked: string, reply: ErrorResponse, hint?: string): QuorateError {
   const { status, errors } = reply;
   const said = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
-  // A proxy's own denial has no words.
+  // A proxy's own denial has no error text.
   if (errors.length > 0 && isInvalidTokenResponse(reply)) {
     return new QuorateError('denied', `${who} denied ${asked}: the token is not valid${said}`, {
       hint: 'The token has expired, was revoked, belongs to another cluster, or is bound to other addresses (token_bound_cidrs). Log in again.',
@@ -61,7 +61,7 @@ export function toResponseError(who: string, asked: string, reply: ErrorResponse
   if (status === 503 && errors.some((line) => line.includes('sealed'))) {
     return new QuorateError('sealed', `${who} cannot serve ${asked}${said}`, { hint: 'Unseal it first.' });
   }
-  // Servers say why, except for what is not there (404).
+  // Servers always send an error text, except with a 404.
   const isStranger = errors.length === 0 && status !== 404;
   const stranger =
     'This response is not from OpenBao or Vault. Check for a load balancer or proxy, and connect to each peer directly.';

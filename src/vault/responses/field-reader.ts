@@ -4,11 +4,11 @@ import { mayContainSecret } from '../../core/secret-detection.ts';
 const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
 
 /**
- * The members of a parsed answer, each taken as what it must be. Written by hand, where everything else has schemas:
- * every command that asks a server loads this, and the schema library would double what that takes.
+ * Reads typed fields from a parsed response. Hand-written rather than a schema, because every command that contacts a
+ * server loads it, and the schema library would double the load time.
  *
- * A member that is wrong is noted by its name, never by its value, and a stand-in is returned: call `settle` before
- * anything is used.
+ * An invalid field is recorded by name, never by value, and a placeholder is returned. Call `settle` before using any
+ * value.
  */
 export class ResponseFieldReader {
   readonly #record: Readonly<Record<string, unknown>>;
@@ -24,29 +24,29 @@ export class ResponseFieldReader {
     return this.#take(key, isText, '');
   }
 
-  /** A text that may be missing or null; then, and where it is empty, undefined. */
+  /** Reads an optional string. Returns undefined if it is missing, null or empty. */
   textIfAny(key: string): string | undefined {
     return this.#has(key) ? this.text(key) || undefined : undefined;
   }
 
   /*
-   * The next four read informational fields, which a listener may redact and a proxy may alter. A value that is missing,
-   * empty or odd is undefined, and is never a reason to refuse the answer.
+   * The next four methods read informational fields, which a listener may redact and a proxy may alter. A missing, empty
+   * or malformed value yields undefined, and never invalidates the response.
    */
 
-  /** A short text that can be shown and recorded. */
+  /** Reads a short string that is safe to print and record. */
   label(key: string, shape = LABEL): string | undefined {
     const value = this.#record[key];
     return isText(value) && shape.test(value) && !mayContainSecret(value) ? value : undefined;
   }
 
-  /** An RFC 3339 time, as the server wrote it. */
+  /** Reads an RFC 3339 time, as the server wrote it. */
   timestamp(key: string): string | undefined {
     const value = this.label(key, /^\d{4}-\d\d-\d\dT[\d:.+Z-]{9,30}$/);
     return Number.isNaN(Date.parse(value ?? '')) ? undefined : value;
   }
 
-  /** A whole number from 1. */
+  /** Reads a positive integer. */
   measure(key: string): number | undefined {
     const value = this.#record[key];
     return Number.isSafeInteger(value) && Number(value) > 0 ? Number(value) : undefined;
@@ -65,7 +65,7 @@ export class ResponseFieldReader {
     return this.#has(key) && this.flag(key);
   }
 
-  /** A whole number from 0. */
+  /** Reads a non-negative integer. */
   count(key: string): number {
     return this.#take(key, (value): value is number => Number.isSafeInteger(value) && Number(value) >= 0, 0);
   }
@@ -74,17 +74,17 @@ export class ResponseFieldReader {
     return this.#take(key, (value): value is string[] => Array.isArray(value) && value.every(isText), []);
   }
 
-  /** A list that may be missing or null. */
+  /** Reads a list of strings that may be missing or null. */
   textsIfAny(key: string): readonly string[] {
     return this.#has(key) ? this.texts(key) : [];
   }
 
-  /** Whether nothing was wrong so far. */
+  /** Whether all fields read so far were valid. */
   get sound(): boolean {
     return this.#wrong.length === 0;
   }
 
-  /** @throws QuorateError `server-response` naming the members that were wrong. */
+  /** @throws QuorateError `server-response`, naming the invalid fields. */
   settle(peer: string, path: string): void {
     if (this.sound) return;
     throw new QuorateError(

@@ -6,25 +6,25 @@ import { sanitiseServerLines } from './sanitise.ts';
 
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
-/** The members of an answer, or of a part of it, of whose values nothing is known. */
+/** The unvalidated fields of a response, or of a part of it. */
 export type ResponseFields = Readonly<Record<string, unknown>>;
 
 /**
- * `.data`, or the body itself of an answer without an envelope; null for none. Some endpoints (`sys/key-status`) answer both
- * ways at once; then `.data` is taken.
+ * Returns `.data`, the body itself if it has no envelope, or null if there is no data. Some endpoints
+ * (`sys/key-status`) return both forms at once; `.data` then takes precedence.
  */
 export function unwrapResponseData(body: unknown): unknown {
   if (isRecord(body) && ('data' in body || 'request_id' in body)) return body['data'] ?? null;
   return body;
 }
 
-/** The members of what an answer holds; none where it has no such. */
+/** Returns a response's data, or an empty object if it has none. */
 export function getResponseData(reply: { readonly body: unknown } | undefined): ResponseFields {
   const found = unwrapResponseData(reply?.body);
   return isRecord(found) ? found : {};
 }
 
-/** The part of an answer that stands beside its data; without members where it has none such. */
+/** Returns a response's `auth` or `wrap_info` section, or an empty object if it has none. */
 export function getResponseSection({ body }: { readonly body: unknown }, part: 'auth' | 'wrap_info'): ResponseFields {
   const found = isRecord(body) ? body[part] : undefined;
   return isRecord(found) ? found : {};
@@ -34,7 +34,7 @@ export function getResponseSection({ body }: { readonly body: unknown }, part: '
 export const getResponseWarnings = ({ body }: { readonly body: unknown }): readonly string[] =>
   sanitiseServerLines(isRecord(body) ? body['warnings'] : undefined);
 
-/** The names in an answer to LIST. */
+/** Returns the keys of a LIST response. */
 export function getListKeys(reply: { readonly body: unknown } | undefined): readonly string[] {
   const { keys } = getResponseData(reply);
   return Array.isArray(keys) ? keys.map(String) : [];
@@ -91,7 +91,7 @@ export function parseLeaderStatus(name: string, body: unknown): LeaderStatus {
   const activeTime = it.timestamp('active_time');
   const haEnabled = it.flag('ha_enabled');
   const elected = it.flagIfAny('is_self');
-  // Between its election and the moment from which it serves, a leader tells the zero time (both servers).
+  // Between its election and the start of service, a leader reports the zero time (both servers).
   const serves = activeTime?.startsWith('0001-') !== true;
   const appliedIndex = it.measure('raft_applied_index');
   const committedIndex = it.measure('raft_committed_index');
@@ -105,7 +105,10 @@ export function parseLeaderStatus(name: string, body: unknown): LeaderStatus {
   return leader;
 }
 
-/** Base64 texts of the shares (recovery shares under an auto-unseal seal) and the root token. Undefined when it is no such answer. */
+/**
+ * Extracts the base64 shares (recovery shares with auto-unseal) and the root token. Returns undefined if the body is
+ * not an init response.
+ */
 export function parseInitResponse(
   body: unknown,
 ): { readonly shares: readonly string[]; readonly rootToken: string } | undefined {
@@ -124,7 +127,7 @@ export function parseListResponse(name: string, path: string, body: unknown): re
   return keys;
 }
 
-/** A login's answer; undefined where it has no token (the server wants a second factor). */
+/** Parses a login response. Returns undefined if it has no token, as when the server requires MFA. */
 export function parseAuthResponse(
   body: unknown,
 ): { readonly token: string; readonly accessor: string; readonly policies: readonly string[] } | undefined {
@@ -134,7 +137,10 @@ export function parseAuthResponse(
   return it.sound && token !== '' ? { token, accessor, policies } : undefined;
 }
 
-/** `auth/token/lookup-self`. @throws QuorateError `server-response`. */
+/**
+ * Parses the data of `auth/token/lookup-self`.
+ * @throws QuorateError `server-response`.
+ */
 export function parseTokenLookup(
   name: string,
   data: unknown,

@@ -11,7 +11,9 @@ const MAX_WRITE_ATTEMPTS = 20;
 const RETRY_DELAY_MS = 250;
 
 export interface ApplyChangesOptions {
-  /** What is written besides what is compared, such as a password, and whether that alone is a reason to write. */
+  /**
+   * Returns extra data to write but not compare, such as a password. `again` forces a write even if nothing differs.
+   */
   readonly also?: (
     resource: VaultResource,
   ) => { readonly data: Readonly<Record<string, unknown>>; readonly again: boolean } | undefined;
@@ -20,9 +22,9 @@ export interface ApplyChangesOptions {
 }
 
 /**
- * Makes the changes in their order, and reads each back. Killed in the middle, the next run does the rest.
- * @throws QuorateError `denied`, `server-error`; `server-response` when what is read back is not what was written;
- *   `outcome-unknown` when it is still what was there before.
+ * Applies the changes in order and reads each one back. After an interruption, the next run applies the rest.
+ * @throws QuorateError `denied`, `server-error`; `server-response` if the values read back differ from those written;
+ * `outcome-unknown` if the server still returns the old values.
  */
 export async function applyResourceChanges(
   session: PeerSession,
@@ -37,7 +39,7 @@ export async function applyResourceChanges(
       options.onDone(change);
       continue;
     }
-    // Two things that are set up together may share a mount: what was made meanwhile is not made again.
+    // Two targets of one setup may share a mount, so skip a mount that was created in the meantime.
     if (resource.kind === 'mount' && (await diffResource(session, resource, signal)).state === 'same') continue;
     const more = also?.(resource);
     if (state === 'same' && more?.again !== true) continue;
@@ -59,7 +61,7 @@ export async function applyResourceChanges(
   }
 }
 
-/** A policy that somebody else wrote since it was shown is not replaced. Vault 1.14 takes no notice. */
+/** Prevents overwriting a policy that changed after the plan was shown. Vault 1.14 ignores `cas`. */
 function checkAndSet({ resource, state, version }: ResourceChange): Readonly<Record<string, unknown>> {
   if (!isAclPolicyPath(resource.path)) return {};
   if (state === 'new') return { cas: -1 };
@@ -81,7 +83,7 @@ function chooseWriteHint(path: string): string | undefined {
     : undefined;
 }
 
-/** A KV mount answers with 400 for a moment after it was made (OpenBao 2.7.2). */
+/** Writes a resource, retrying while a new KV mount briefly returns 400 (OpenBao 2.7.2). */
 async function writeOnce(session: PeerSession, path: string, data: unknown, signal: AbortSignal): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const reply = await session.request('POST', path, data, { signal });

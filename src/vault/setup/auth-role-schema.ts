@@ -2,8 +2,8 @@ import * as v from 'valibot';
 import { DURATION_PATTERN, parseDuration } from '../../core/duration.ts';
 
 /**
- * Names of mounts, connections, roles and logins: they become segments of paths and go into policies, and, with the
- * characters that are left, need no escaping there.
+ * Names of mounts, connections and roles. They appear in paths and policies, and so are limited to characters that need
+ * no escaping.
  */
 export const resourceNameSchema = v.pipe(
   v.string(),
@@ -18,7 +18,7 @@ export const durationSecondsSchema = v.pipe(
 const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
 
-/** What jobs of any project can have in their tokens: to be bound to these alone is to be open to all of an issuer. */
+/** Claims whose values any project's jobs can have. A role bound only to these is open to all users of the issuer. */
 const GENERIC_JWT_CLAIMS = new Set([
   ...['aud', 'iss', 'exp', 'iat', 'nbf', 'jti'],
   ...['ref', 'ref_type', 'ref_path', 'ref_protected', 'base_ref', 'head_ref', 'sha', 'event_name', 'pipeline_source'],
@@ -30,7 +30,7 @@ type ClaimValue = string | readonly string[];
 type Claims = Readonly<Record<string, ClaimValue>>;
 const valuesOf = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
 
-/** Whether the claims say whose jobs are meant. */
+/** Reports whether the bound claims identify a specific project. */
 function bindsProjectClaim(claims: Claims): boolean {
   return Object.entries(claims).some(
     ([name, value]) => !GENERIC_JWT_CLAIMS.has(name) && valuesOf(value).every((one) => !one.startsWith('*')),
@@ -51,11 +51,11 @@ const approle = {
 const jwt = {
   'method': v.literal('jwt'),
   'mount': v.optional(resourceNameSchema, 'jwt'),
-  /** Whose tokens are believed. Without it the method is somebody else's to enable and configure. */
+  /** The trusted JWT issuer. Without it, the auth method must be enabled and configured separately. */
   'issuer': v.optional(v.pipe(v.string(), v.regex(/^https:\/\/[^\s?#@]+$/, 'expected an https address'))),
-  /** In place of asking the issuer for its keys: a file of them, in PEM. */
+  /** A PEM file with the issuer's public keys, used instead of OIDC discovery. */
   'public-keys': v.optional(text),
-  /** The authority of the issuer's own https, where that is no public one. */
+  /** The CA of the issuer's HTTPS certificate, if it is not a public CA. */
   'issuer-ca': v.optional(text),
   'audience': text,
   'user-claim': v.optional(text, 'sub'),
@@ -72,9 +72,11 @@ const jwt = {
 const cert = {
   'method': v.literal('cert'),
   'mount': v.optional(resourceNameSchema, 'cert'),
-  /** The client's certificate, or the authority that issued it: a file, in PEM. */
+  /** A PEM file with the client's certificate or the CA that issued it. */
   'certificate': v.optional(text),
-  /** In its place, for `quorate access`: the PKI engine that issues the certificates, and how long they last at most. */
+  /**
+   * Instead of `certificate`, for `quorate access`: the PKI engine that issues the certificates, and their maximum TTL.
+   */
   'authority': v.optional(resourceNameSchema),
   'certificate-ttl': v.optional(durationSecondsSchema),
   'dns-names': v.optional(texts),
@@ -85,13 +87,13 @@ type Output<E extends v.ObjectEntries> = v.InferOutput<v.StrictObjectSchema<E, u
 type AppRole = Output<typeof approle> & { readonly 'secret-id-ttl': number };
 type Jwt = Output<typeof jwt>;
 type Cert = Output<typeof cert>;
-/** How somebody logs in, in a setup file. */
+/** The auth method settings of a role in a setup file. */
 export type AuthRoleConfig = AppRole | Jwt | Cert;
 
 /**
- * A login in a setup file.
- * @param own what the file says of one besides how it logs in.
- * @param keyTtl how long a secret id is valid where the file does not say.
+ * Creates the schema of an auth role in a setup file.
+ * @param own the role's fields other than the auth method settings.
+ * @param keyTtl the default TTL of secret IDs.
  */
 export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, keyTtl: string) {
   return v.variant('method', [
@@ -120,7 +122,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority === undefined || (dns === undefined && common === undefined);
-      }, 'omit dns-names and common-names when authority is set: that PKI engine issues certificates specifically for this role'),
+      }, 'omit dns-names and common-names if authority (a PKI engine) is set: only the certificates that the engine issues for this role can log in'),
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority !== undefined || dns !== undefined || common !== undefined;
@@ -132,7 +134,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
 /** For `v.check`. */
 export const hasUniqueNames = (names: readonly string[]): boolean => new Set(names).size === names.length;
 
-/** Whether logins that share a mount share what is believed there. */
+/** Reports whether roles on the same mount use the same auth method and JWT trust settings. */
 export function doRolesAgreeOnAuthMountConfig(logins: readonly AuthRoleConfig[]): boolean {
   const trusts = new Map<string, string>();
   return logins.every((one) => {

@@ -6,7 +6,7 @@ import { createVaultResource, type VaultResource } from './resource.ts';
 
 type Of<M extends AuthRoleConfig['method']> = Extract<AuthRoleConfig, { readonly method: M }>;
 
-/** A login that a setup makes: how somebody logs in, and what the token may then do, from where, for how long. */
+/** An auth role that a setup creates: its auth method, and its tokens' policies, networks and TTL. */
 export type AuthRoleSpec = AuthRoleConfig & {
   readonly name: string;
   /** Seconds. */
@@ -15,10 +15,10 @@ export type AuthRoleSpec = AuthRoleConfig & {
   readonly network: readonly string[];
 };
 
-/** The texts of the files that a setup names, by the names it has for them. */
+/** The contents of the PEM files that a setup file names, keyed by the name as written there. */
 export type PemFileContents = ReadonlyMap<string, string>;
 
-/** Where the role of a login is. */
+/** Returns an auth role's API path. */
 export const getAuthRolePath = ({
   method,
   mount,
@@ -29,11 +29,11 @@ export const getAuthRolePath = ({
   readonly name: string;
 }): string => `auth/${mount}/${ROLE_PATH_BY_AUTH_METHOD[method]}/${name}`;
 
-/** What the methods call their roles. */
+/** The path segment under which each auth method keeps its roles. */
 export const ROLE_PATH_BY_AUTH_METHOD = { approle: 'role', jwt: 'role', cert: 'certs', kubernetes: 'role' } as const;
 export type RoleBasedAuthMethod = keyof typeof ROLE_PATH_BY_AUTH_METHOD;
 
-/** The auth methods that logins need, what their tokens are believed by, and their roles. */
+/** Builds the auth mounts, their configuration and the roles. */
 export function buildAuthResources(logins: readonly AuthRoleSpec[], files: PemFileContents): readonly VaultResource[] {
   const methods = new Map<string, readonly VaultResource[]>();
   for (const one of logins) if (!methods.has(one.mount)) methods.set(one.mount, buildAuthMethodResources(one, files));
@@ -47,7 +47,7 @@ function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): 
   const { method, mount } = login;
   const path = `sys/auth/${mount}`;
   if (method !== 'jwt') return [{ path, data: { type: method }, kind: 'mount' }];
-  // A jwt mount is of no use before somebody has told it whose tokens to believe.
+  // A jwt mount is useless without a trusted issuer, so it must already exist.
   if (login.issuer === undefined) return [{ path, data: { type: method }, kind: 'foreign' }];
   return [
     { path, data: { type: method }, kind: 'mount' },
@@ -55,7 +55,7 @@ function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): 
   ];
 }
 
-/** All that says whose tokens are believed: a key or an address that somebody adds is a difference. */
+/** Builds the JWT trust settings. All are set explicitly, so that an added key or URL shows as drift. */
 function buildJwtConfig(login: Of<'jwt'>, issuer: string, files: PemFileContents): Readonly<Record<string, unknown>> {
   const { 'public-keys': keys, 'issuer-ca': ca } = login;
   return {
@@ -110,8 +110,9 @@ function buildRoleData(login: AuthRoleSpec, files: PemFileContents): Readonly<Re
 }
 
 /**
- * What the logins of a setup file name; relative paths start from its folder.
- * @throws QuorateError `file-missing`; `file-invalid` for a file without anything in PEM, or with a private key.
+ * Reads the PEM files that a setup file's roles name, relative to its folder.
+ * @throws QuorateError `file-missing`; `file-invalid` for a file without a certificate or public key, or with a private
+ * key.
  */
 export async function readAuthPemFiles(setupFile: string, logins: readonly AuthRoleConfig[]): Promise<PemFileContents> {
   const folder = dirname(resolve(setupFile));

@@ -6,21 +6,26 @@ import { toResponseError } from '../responses/errors.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import type { VaultResource } from './resource.ts';
 
-/** What a resource needs, found by asking the server. */
+/** The difference between a desired resource and its state on the server. */
 export interface ResourceChange {
   readonly resource: VaultResource;
   readonly state: 'same' | 'new' | 'changed';
-  /** What would change, each line after `+ ` or `- `. No secrets: what is compared holds none. */
+  /** The diff, with each line prefixed by `+ ` or `- `. The compared data contains no secrets. */
   readonly lines: readonly string[];
-  /** Of a policy, where the server counts them (OpenBao): what is there is replaced only while it is still this one. */
+  /**
+   * A policy's current version, if the server has one (OpenBao). The policy is replaced only while it has this version.
+   */
   readonly version?: number;
-  /** Makes it and reads it back, where that takes more than writing the resource's data. */
+  /** Applies and verifies the change, if that takes more than writing the resource's data. */
   readonly make?: (signal: AbortSignal) => Promise<void>;
 }
 
 type Live = Readonly<Record<string, unknown>>;
 
-/** @throws QuorateError `preflight-failed` where something else is in the way; `denied`, `server-error`. */
+/**
+ * Compares resources with the server.
+ * @throws QuorateError `preflight-failed` for a conflicting mount or a missing foreign one; `denied`, `server-error`.
+ */
 export async function diffResources(
   session: PeerSession,
   resources: readonly VaultResource[],
@@ -67,7 +72,7 @@ export async function diffResource(
   };
 }
 
-/** Statements run in their order; of everything else only the members matter. */
+/** Compares one field. Order matters for SQL statements, but not for other lists. */
 function isSame(key: string, wanted: unknown, live: Live): boolean {
   const there = live[key];
   if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
@@ -86,14 +91,14 @@ function formatField(key: string, value: unknown): string {
   return `${key}: ${typeof value === 'string' ? value : JSON.stringify(value)}`;
 }
 
-/** What servers say with status 400 where there is no mount, no audited header, or no mount to tune. */
+/** The messages of a 400 response for a missing mount, audited header or mount to tune. */
 const NOT_FOUND_ERRORS = /no (?:secret|auth) engine|not find header|cannot fetch sysview/i;
 
 export const isAclPolicyPath = (path: string): boolean => path.startsWith('sys/policies/acl/');
 
-/** What is there; undefined for nothing. Connections and mounts answer with a part of it nested. */
+/** Reads a resource in the shape in which it is written. Returns undefined if it does not exist. */
 async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<Live | undefined> {
-  // An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all.
+  // An audit device has no read endpoint (Vault 1.14.0), so find it in the list of devices.
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
   if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOT_FOUND_ERRORS.test(line)))) {
@@ -106,10 +111,10 @@ async function readLive(session: PeerSession, path: string, signal: AbortSignal)
   const body = reply.body as { readonly data?: unknown };
   const data = (body.data ?? body) as Live;
   if (device !== undefined) return data[`${device}/`] as Live | undefined;
-  // A header that is audited answers under its own name.
+  // An audited header's settings are nested under its name.
   const header = /^sys\/config\/auditing\/request-headers\/(.+)$/.exec(path)?.[1];
   if (header !== undefined) return data[header] as Live | undefined;
-  // What is written nested is read flat (OpenBao 2.7.2, Vault 1.14.0).
+  // The lockout setting is written nested but returned flat (OpenBao 2.7.2, Vault 1.14.0).
   const { user_lockout_disable: unlocked } = data;
   if (unlocked !== undefined) return { ...data, user_lockout_config: { lockout_disable: unlocked } };
   const details = data['connection_details'];

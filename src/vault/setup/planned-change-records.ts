@@ -11,9 +11,9 @@ import { parseTokenLookup } from '../responses/parse.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import { CLOCK_TOLERANCE_MS, fetchAuditHashes, type AuditHashes, AUDIT_HMAC_PATTERN } from '../audit/hmacs.ts';
 
-/** Below the folder of the records. */
+/** Subfolder of the records folder. */
 const FOLDER = 'setups';
-/** No setup takes longer: what the same login does later is its own affair. */
+/** Upper bound for a setup's duration. Later changes with the same token are not attributed to the setup. */
 const MAX_SETUP_DURATION_MS = 15 * 60_000;
 const MAX_SETUP_FILE_BYTES = 1 << 20;
 
@@ -22,12 +22,12 @@ const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 
 const statement = v.strictObject({
   version: v.literal(1),
-  /** `quorate db setup`. */
+  /** Such as `quorate db setup`. */
   command: text,
   time: v.pipe(v.string(), v.isoTimestamp()),
-  /** What it is about to write or delete, as the API names it. */
+  /** The API paths that the setup is about to write or delete. */
   paths: v.array(text),
-  /** What stands for the accessor of its login in the log of each audit device. */
+  /** The HMAC of the token's accessor, by audit device. */
   login: v.record(text, hash),
 });
 type Statement = v.InferOutput<typeof statement>;
@@ -37,10 +37,11 @@ const SETUP_WRITABLE_PATH =
   /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$)|(?!sys\/|auth\/|identity\/))/;
 
 /**
- * Says in the folder of the records, before a setup changes anything, what it will change and with which login. The login
- * is named as audit logs name it, by an HMAC whose key only the server has: whoever can write the file, and neither
- * reads the logs nor may ask for such HMACs, cannot excuse a change with it.
- * @returns why nothing was written, where that is so. @throws QuorateError as files do.
+ * Records in the records folder which paths a setup is about to change, and with which token. As in audit logs, the
+ * token is identified by an HMAC whose key only the server has. An attacker who can write the file therefore cannot use
+ * it to hide a change without also reading the logs or requesting such HMACs.
+ * @returns the reason if nothing was written.
+ * @throws QuorateError as files do.
  */
 export async function writePlannedVaultChangeRecord(
   records: string,
@@ -61,7 +62,7 @@ export async function writePlannedVaultChangeRecord(
 async function fetchAccessorHashes(session: PeerSession): Promise<AuditHashes> {
   try {
     const { accessor } = parseTokenLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
-    // A batch token has none.
+    // A batch token has no accessor.
     if (accessor === '') return { hashes: {}, missing: 'no login' };
     return await fetchAuditHashes(session, accessor);
   } catch (error) {
@@ -71,29 +72,29 @@ async function fetchAccessorHashes(session: PeerSession): Promise<AuditHashes> {
 }
 
 interface Setup extends Statement {
-  /** By path, the calls that were taken for its own. */
+  /** The request IDs attributed to this setup, by path. */
   readonly made: Map<string, Set<string>>;
 }
 
-/** The setups that `writePlannedVaultChangeRecord` has left word of. */
+/** Matches audit entries to the setups recorded by `writePlannedVaultChangeRecord`. */
 export class PlannedVaultChangeRecords {
   readonly #folder: string;
-  /** Files never change once they are there. */
+  /** Names of the files already read. Files never change once written. */
   readonly #read = new Set<string>();
   readonly #byLogin = new Map<string, Setup[]>();
 
-  /** @param records the folder, which need not be there yet. */
+  /** @param records the records folder, which need not exist yet. */
   constructor(records: string) {
     this.#folder = join(records, FOLDER);
   }
 
-  /** Reads what was added since the last time. What cannot be read explains nothing. */
+  /** Reads the files added since the last call. Unreadable files are skipped, and so suppress no alert. */
   async refresh(): Promise<void> {
     const names = await readdir(this.#folder).catch(() => []);
     for (const name of names.filter((one) => one.endsWith('.json') && !this.#read.has(one))) {
       const content = await readTextFile(join(this.#folder, name), MAX_SETUP_FILE_BYTES).catch(() => '');
       const read = v.safeParse(v.pipe(v.string(), v.parseJson(), statement), content);
-      // It may be that it is being copied here.
+      // The file may be partly copied, so try it again next time.
       if (!read.success) continue;
       this.#read.add(name);
       const setup: Setup = { ...read.output, made: new Map() };
@@ -104,8 +105,8 @@ export class PlannedVaultChangeRecords {
   }
 
   /**
-   * The command that makes this change, by its login, path and time. A setup writes each path once: whoever has stolen its
-   * login, and writes there too, is not excused.
+   * Returns the setup command that made this change, matched by token, path and time. Each planned write matches one
+   * request only, so a further write with a stolen token does not match.
    */
   commandOf({ auth, request: { id = '', path }, time }: AuditEntry): string | undefined {
     if (!SETUP_WRITABLE_PATH.test(path)) return undefined;

@@ -1,10 +1,10 @@
-/** Something that a setup wants to be on the server. */
+/** A resource that a setup file requires on the server. */
 export interface VaultResource {
   /** An API path without `/v1/`, which is written by POST and read by GET. */
   readonly path: string;
   readonly data: Readonly<Record<string, unknown>>;
   /**
-   * `mount`: made when it is not there, and afterwards only compared. `foreign`: somebody else's to make, and compared.
+   * `mount`: created if missing, afterwards only compared. `foreign`: created by an operator, only compared.
    * `connection`: a database connection, which is written with the admin's password.
    */
   readonly kind: 'mount' | 'foreign' | 'connection' | 'plain';
@@ -16,12 +16,12 @@ export const createVaultResource = (path: string, data: VaultResource['data']): 
   kind: 'plain',
 });
 
-/** A rule of a policy: a path, and what may be done there. */
+/** A policy rule: a path and its capabilities. */
 export type PolicyRule = readonly [path: string, ...capabilities: readonly string[]];
 
 /**
- * The text of a policy. Paths and capabilities are ours, and need no escaping.
- * @param refused by path, a parameter that requests there must not have.
+ * Renders a policy as HCL. Paths and capabilities come from quorate and need no escaping.
+ * @param refused a denied request parameter, by path.
  */
 export function renderPolicyHcl(
   rules: readonly PolicyRule[],

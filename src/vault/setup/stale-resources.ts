@@ -5,10 +5,10 @@ import type { ResponseFields } from '../responses/parse.ts';
 import { type RoleBasedAuthMethod, ROLE_PATH_BY_AUTH_METHOD } from './auth-roles.ts';
 import { waitUntilChangeVisible } from './wait-until-visible.ts';
 
-/** Something on the server that a setup made, and that its file no longer has. */
+/** A resource that a setup created and that is no longer in its file. */
 export interface StaleResource {
   readonly path: string;
-  /** What it allowed, each line after `- `. */
+  /** The access that it granted, each line prefixed by `- `. */
   readonly lines: readonly string[];
 }
 
@@ -77,7 +77,10 @@ export async function findStaleAuthRoles(
   return roles.filter(({ settings }) => isOurs(settings)).map(describeStaleRole);
 }
 
-/** @throws QuorateError `denied`, `server-error`; `outcome-unknown` when it is still there afterwards. */
+/**
+ * Deletes resources and verifies the deletion.
+ * @throws QuorateError `denied`, `server-error`; `outcome-unknown` if a resource still exists afterwards.
+ */
 export async function deleteStaleResources(
   session: PeerSession,
   leftovers: readonly StaleResource[],

@@ -1,16 +1,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 
-/** A standby follows within milliseconds, and within seconds where it has a lot to do. */
+/** A standby catches up within milliseconds, or seconds under load. */
 const READ_BACK_TIMEOUT_MS = 10_000;
 const FIRST_DELAY_MS = 50;
 const MAX_DELAY_MS = 1000;
 
 /**
- * What the server tells after a write, or a deletion. A standby that answers by itself shows what was there before for a
- * moment: it is asked again while it does.
- * @param isOld whether an answer may still be what was there before.
- * @throws QuorateError `outcome-unknown` when it goes on for ten seconds; what `look` throws.
+ * Polls until a write or deletion is visible, and returns the new state. A standby that serves reads itself briefly
+ * returns the old state.
+ * @param isOld reports whether a result may still be the old state.
+ * @throws QuorateError `outcome-unknown` after ten seconds; any error from `look`.
  */
 export async function waitUntilChangeVisible<T>(
   path: string,

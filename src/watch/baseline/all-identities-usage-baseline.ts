@@ -21,22 +21,22 @@ import { HALF_SLIDING_WINDOW_MS, SlidingDistinctCounter } from './sliding-window
 
 export const HOUR_MS = 3_600_000;
 
-/** So many identities are remembered for each kind. */
+/** Limit per request kind. */
 const MAX_IDENTITIES = 10_000;
-/** So many days of known identities say how far any may go. */
+/** Days of history, summed over established identities, needed to estimate the spike threshold. */
 const MIN_IDENTITY_DAYS = 100;
 
-/** An identity that does more in ten minutes than is normal for it. */
+/** An identity whose count in ten minutes exceeds its threshold. */
 export interface RequestSpike {
   readonly kind: RequestKind;
   readonly id: string;
   readonly name: string;
-  /** How many there were when it was noticed, and how many are normal at most. */
+  /** The count at detection, and the threshold. */
   readonly count: number;
   readonly limit: number;
-  /** What the identity comes to on most days; undefined for one that is new. */
+  /** The identity's typical daily peak; undefined for a new identity. */
   readonly usual: number | undefined;
-  /** Where they are too many to tell of each. */
+  /** Set if too many identities spike at once to alert on each. */
   readonly among?: CorrelatedSpikeGroup;
 }
 
@@ -53,18 +53,18 @@ export const allIdentitiesUsageBaselineSchema = v.strictObject({
   ),
 });
 
-/** What is normal for one kind of request. */
+/** The baseline of all identities for one kind of request. */
 export class AllIdentitiesUsageBaseline {
   readonly kind: RequestKind;
   readonly habits = new Map<string, IdentityUsageBaseline>();
-  /** How many days of identities ended since `learn`. */
+  /** Number of identity-days completed since the last `learn`. */
   ended = 0;
   readonly #crowd = new CorrelatedSpikeTracker();
   #tail = new UpperTailEstimator();
   #week = new WeeklyUsageProfile();
-  /** How far an identity may go beyond what is usual for it; undefined until enough is known. */
+  /** The factor by which an identity may exceed its typical level; undefined until there is enough history. */
   #factor: number | undefined;
-  /** What a newcomer is taken for: one of those twentieth that did most when they were new. */
+  /** The level assumed for a new identity: the 95th percentile of established identities' initial levels. */
   #newcomer = 0;
 
   constructor(kind: RequestKind) {
@@ -102,7 +102,7 @@ export class AllIdentitiesUsageBaseline {
     return { kind, id, name, count, limit, usual, ...among };
   }
 
-  /** How many in ten minutes of an hour are normal at most. */
+  /** Returns the threshold for ten-minute counts in the given hour. */
   limit(habit: IdentityUsageBaseline | undefined, hour: number): number {
     const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
     const days = habit?.days ?? 0;
@@ -115,9 +115,9 @@ export class AllIdentitiesUsageBaseline {
   }
 
   /**
-   * Draws what is normal from the days that ended.
-   * @param share of the days of identities that may be beyond it
-   * @param remembered how many of these days count, the last ones most
+   * Updates the thresholds from the completed days.
+   * @param share the fraction of identity-days that may exceed the threshold.
+   * @param remembered the number of identity-days to remember; recent ones weigh most.
    */
   learn(share: number, remembered: number, at: number): void {
     this.#week.settle();
@@ -127,13 +127,13 @@ export class AllIdentitiesUsageBaseline {
     const firsts: number[] = [];
     for (const habit of this.habits.values()) {
       if (habit.days >= MIN_BASELINE_DAYS) firsts.push(habit.first);
-      // Most come for minutes a day or a week.
+      // Release idle windows: most identities are active for only minutes per day or week.
       if (habit.hour < Math.floor(at / HOUR_MS) - 1) this.#turn(habit, Infinity);
     }
     this.#newcomer = firsts.sort((one, other) => one - other)[Math.floor(firsts.length * 0.95)] ?? 0;
   }
 
-  /** Lets what is no longer counted become known, but what people were told of as far beyond what is usual. */
+  /** Advances the window. Secrets that leave it are marked as seen, unless they were part of a reported outlier. */
   #turn(habit: IdentityUsageBaseline, half: number): void {
     const isLearnt = this.kind === 'secrets' && !(habit.told === dayOf(habit.hour) && this.#isFar(habit));
     const learn = (place: HashedBitSetIndex): void => {
@@ -154,14 +154,17 @@ export class AllIdentitiesUsageBaseline {
     return habit;
   }
 
-  /** Who came on many days is remembered for as many longer, up to two months: no crowd of new names displaces them. */
+  /**
+   * Evicts a tenth of the identities. Each active day adds a day of retention, up to 60, so that a flood of new names
+   * cannot displace established identities.
+   */
   #forget(): void {
     const worth = ({ hour, days }: IdentityUsageBaseline): number => dayOf(hour) + Math.min(60, days);
     const all = [...this.habits].sort(([, one], [, other]) => worth(one) - worth(other));
     for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
   }
 
-  /** Ends the hour that an identity was last seen in, and with the last hour its day. */
+  /** Closes the hour in which the identity was last seen, and its day if the date has changed. */
   #endHour(habit: IdentityUsageBaseline, hour: number): void {
     if (!this.#crowd.wasThere(habit.hour)) {
       const level = countToLogScale(habit.peak);
@@ -183,7 +186,7 @@ export class AllIdentitiesUsageBaseline {
     habit.peak = 0;
   }
 
-  /** As `allIdentitiesUsageBaselineSchema` has it. */
+  /** Returns the state in the format of `allIdentitiesUsageBaselineSchema`. */
   save(): unknown {
     const habits = [...this.habits].map(([id, { name, window: _, known, ...counts }]) => ({
       id,

@@ -12,16 +12,16 @@ import {
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;
 
-/** What is normal for an identity. */
+/** The baseline of one identity for one kind of request. */
 export interface IdentityBaselineSummary {
   readonly kind: RequestKind;
   readonly id: string;
   readonly name: string;
-  /** On how many days it came. */
+  /** Number of days on which the identity was active. */
   readonly days: number;
-  /** What it comes to in ten minutes of its busiest hour, on most days. */
+  /** The typical daily peak of its ten-minute count. */
   readonly usual: number;
-  /** How many in ten minutes are normal at most, for each hour of a week from Monday 0:00 UTC on. */
+  /** The threshold for ten-minute counts in each hour of the week, from Monday 0:00 UTC. */
   readonly limits: readonly number[];
 }
 
@@ -36,9 +36,9 @@ const state = v.strictObject({
 });
 
 /**
- * What is normal for each identity, learnt from what it and all others did before. An identity's highest count in ten
- * minutes is compared with what is usual for it; how far that may differ comes from all identities together, so that
- * there are no more false alarms than people want.
+ * Learns each identity's normal usage from its own history and that of all others. An identity's peak ten-minute count
+ * is compared with its typical peak. The allowed deviation is estimated across all identities, to keep false alarms
+ * within the configured rate.
  */
 export class UsageBaseline {
   readonly #norms: Readonly<Record<RequestKind, AllIdentitiesUsageBaseline>> = {
@@ -49,7 +49,7 @@ export class UsageBaseline {
   };
   readonly #clock = new SkewTolerantClock();
   readonly #falseAlarmsAMonth: number;
-  /** How many identities come on a day. */
+  /** Expected number of identities active per day, summed over all request kinds. */
   #daily = 0;
 
   constructor(falseAlarmsAMonth = 1) {
@@ -58,7 +58,7 @@ export class UsageBaseline {
 
   /**
    * Counts one request.
-   * @param item what counts once however often it is logged or read: a secret's path, else the id of the call
+   * @param item the key for deduplication: a secret's path, otherwise the request ID.
    */
   see(kind: RequestKind, id: string, name: string, item: string, time: number): RequestSpike | undefined {
     const at = this.#clock.at(time);
@@ -68,7 +68,7 @@ export class UsageBaseline {
     return spike;
   }
 
-  /** What is normal for an identity at a time, and how many it came to in the ten minutes before. */
+  /** Returns an identity's threshold at `time` and its current ten-minute count. */
   at(kind: RequestKind, id: string, time: number): { readonly count: number; readonly limit: number } {
     const habit = this.#norms[kind].habits.get(id);
     return {
@@ -77,7 +77,7 @@ export class UsageBaseline {
     };
   }
 
-  /** Of all identities that are known, each kind of request from the busiest down. */
+  /** Returns the baselines of all known identities by request kind, busiest first. */
   normal(): IdentityBaselineSummary[] {
     return REQUEST_KINDS.flatMap((kind) =>
       [...this.#norms[kind].habits]
@@ -93,12 +93,15 @@ export class UsageBaseline {
     return { kind, id, name: habit.name, days: habit.days, usual: logScaleToCount(habit.level), limits };
   }
 
-  /** As JSON. */
+  /** Returns the state as JSON. */
   save(): unknown {
     return { version: 1, ...Object.fromEntries(REQUEST_KINDS.map((kind) => [kind, this.#norms[kind].save()])) };
   }
 
-  /** @returns false, and learns anew, where this is not what `save` gave. */
+  /**
+   * Restores the state from `save`.
+   * @returns false, leaving the baseline empty, if the state is invalid.
+   */
   restore(saved: unknown): boolean {
     const { success, output } = v.safeParse(state, saved);
     if (!success) return false;
@@ -111,7 +114,7 @@ export class UsageBaseline {
     const norms = REQUEST_KINDS.map((kind) => this.#norms[kind]);
     this.#daily = 0;
     for (const { habits } of norms) for (const { gap } of habits.values()) this.#daily += 1 / gap;
-    // Most false alarms are left to what no history foresees.
+    // Reserve most of the false alarm budget for changes that history cannot predict.
     const share = this.#falseAlarmsAMonth / 4 / (DAYS_A_MONTH * Math.max(1, this.#daily));
     for (const one of norms) one.learn(share, Math.max(5000, 60 * this.#daily), at);
   }

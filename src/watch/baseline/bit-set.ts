@@ -1,15 +1,15 @@
 const WORDS = 32;
 const SIZE = WORDS * 32;
 
-/** How many items have most likely set so many places (linear counting): within 1 up to 40, within 3 % up to 1,000. */
+/** Estimated item count by number of set bits (linear counting): within 1 up to 40 items, within 3 % up to 1,000. */
 const ITEMS = Float64Array.from({ length: SIZE + 1 }, (_, set) =>
   Math.round(SIZE * Math.log(SIZE / (SIZE - Math.min(set, SIZE - 1)))),
 );
 
-/** One of 1,024, the same for the same text. */
+/** The bit position, from 0 to 1,023, to which an item hashes. */
 export type HashedBitSetIndex = number;
 
-/** By FNV-1a, mixed once more, as only ten bits of it are used. */
+/** Hashes with FNV-1a and an extra mixing step, because only ten bits are used. */
 export function hashToBitIndex(text: string): HashedBitSetIndex {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
@@ -17,7 +17,7 @@ export function hashToBitIndex(text: string): HashedBitSetIndex {
   return (hash ^ (hash >>> 13)) & (SIZE - 1);
 }
 
-/** A set of items in 128 bytes, each by its place. */
+/** An approximate set in 128 bytes, with one bit per hashed item. */
 export class HashedBitSet {
   readonly #words = new Uint32Array(WORDS);
   size = 0;
@@ -30,7 +30,7 @@ export class HashedBitSet {
     return ((this.#words[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
   }
 
-  /** Whether it is new. */
+  /** Sets a bit, and returns whether it was unset before. */
   add(place: HashedBitSetIndex): boolean {
     if (this.has(place)) return false;
     this.#words[place >>> 5] = (this.#words[place >>> 5] ?? 0) | (1 << (place & 31));

@@ -1,13 +1,13 @@
 const HOUR_MS = 3_600_000;
 
-/** Those who stand out together. */
+/** Identities that spike together. */
 export interface CorrelatedSpikeGroup {
-  /** The one that did so first. */
+  /** The identity that spiked first. */
   readonly first: string;
   readonly size: number;
 }
 
-/** Whether many identities stand out at once, each within an hour of the one before: then something is down. */
+/** Groups spikes that each follow the previous one within an hour. Many at once indicate an outage. */
 export class CorrelatedSpikeTracker {
   #first = '';
   #size = 0;
@@ -21,7 +21,7 @@ export class CorrelatedSpikeTracker {
     return { first: this.#first, size: this.#size };
   }
 
-  /** Whether there was one in an hour since 1970, which then says nothing of what is normal. */
+  /** Reports whether a group spiked in the given hour since 1970, which makes that hour unfit for learning. */
   wasThere(hour: number): boolean {
     return this.#size > 2 && this.#since < (hour + 1) * HOUR_MS && this.#last >= hour * HOUR_MS;
   }

@@ -5,7 +5,7 @@ import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
 
 const DAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
 const BARS = '▁▂▃▄▅▆▇█';
-/** So many identities are shown when nobody asks for one. */
+/** Limit for the overview, which is shown if no identity is named. */
 const MAX_LISTED_IDENTITIES = 20;
 
 const TITLES: Readonly<Record<RequestKind, string>> = {
@@ -15,14 +15,14 @@ const TITLES: Readonly<Record<RequestKind, string>> = {
   refusals: 'Refused requests',
 };
 
-/** The identities that somebody asks for: by what they are known by, or a part of their names. */
+/** Selects identities by ID or by part of their name. */
 export const filterBaselinesByIdentity = (
   all: readonly IdentityBaselineSummary[],
   who: readonly string[],
 ): IdentityBaselineSummary[] =>
   all.filter(({ id, name }) => who.some((one) => id === one || name.toLowerCase().includes(one.toLowerCase())));
 
-/** For programs: from Monday 0:00 UTC on, an alert comes above `limits`. */
+/** Converts a baseline to its JSON output form. `limits` has the hourly thresholds from Monday 0:00 UTC. */
 export const formatBaselineJson = ({
   id,
   name,
@@ -34,7 +34,7 @@ export const formatBaselineJson = ({
   ...{ id, name: sanitiseLogText(name), kind, days, usual, limits },
 });
 
-/** What is normal for all, the busiest first: what each comes to in ten minutes on most days, and the highest that is normal. */
+/** Formats a table of the busiest identities, with each one's typical ten-minute peak and highest threshold. */
 export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]): string[] {
   if (all.length === 0)
     return ['No usage baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
@@ -59,7 +59,7 @@ export const groupBaselinesByIdentity = (
   all: readonly IdentityBaselineSummary[],
 ): ReadonlyMap<string, readonly IdentityBaselineSummary[]> => Map.groupBy(all, ({ id }) => id);
 
-/** What is normal for one identity, with its week. */
+/** Formats one identity's baseline, with its thresholds over the week. */
 export function formatWeeklyBaseline(normals: readonly IdentityBaselineSummary[]): string[] {
   const [first] = normals;
   if (first === undefined) return [];

@@ -2,53 +2,53 @@ import * as v from 'valibot';
 import type { SeenSecretSet } from './seen-secrets.ts';
 import type { SlidingDistinctCounter } from './sliding-window.ts';
 
-/** Added to all counts, so that one more or less makes no difference where there are few. */
+/** Added to every count, so that small differences between low counts do not matter. */
 const COUNT_SMOOTHING_OFFSET = 3;
-/** One that came on so many days is known: what it does says how far others may go. */
+/** Active days after which an identity is established, and contributes to the threshold for all identities. */
 export const MIN_BASELINE_DAYS = 7;
-/** The most by which a day changes what is usual, before that is weighed: twice as much. */
+/** Limits one day's influence on the typical level to a factor of two, before weighting. */
 const MAX_DAILY_LOG_STEP = Math.log(2);
-/** On how many days what is usual, and what was so for long, are mostly learnt. */
+/** Averaging periods of the short-term and the long-term level. */
 const SHORT_AVERAGE_DAYS = 21;
 const LONG_AVERAGE_DAYS = 365;
-/** How far what is usual may move from what was so for long before people are told: half as much again. */
+/** The short-term level can raise the threshold to at most 1.5 times that of the long-term level. */
 const MAX_LOG_DRIFT = Math.log(1.5);
-/** So little beyond the limit is one of the false alarms that are reckoned with, and is learnt as any other day. */
+/** A peak within this factor of the threshold counts as an expected false alarm, and is learnt like any other day. */
 const OUTLIER_MARGIN_FACTOR = 1.5;
 
 export const finiteNumberSchema = v.pipe(v.number(), v.finite());
 
-/** The numbers that are saved. Levels are logarithms of what it comes to in ten minutes of its busiest hour. */
+/** An identity's saved statistics. Levels are logarithms of the peak ten-minute count. */
 export const identityStatisticsSchema = v.strictObject({
-  /** The hour since 1970 that is counted now, and the highest count in it. */
+  /** The current hour since 1970, and the peak count in it. */
   hour: finiteNumberSchema,
   peak: finiteNumberSchema,
-  /** The level of the hours before it on the same day; 0 for none. */
+  /** The highest level in the earlier hours of the same day; 0 for none. */
   high: finiteNumberSchema,
-  /** On how many days it came, and how many lie from one to the next. */
+  /** Number of active days, and the average interval between them in days. */
   days: finiteNumberSchema,
   gap: v.pipe(finiteNumberSchema, v.minValue(1)),
-  /** What it comes to on most days, on the last one, and on the one before. */
+  /** The typical daily level, and the levels of the last two active days. */
   level: finiteNumberSchema,
   last: finiteNumberSchema,
   before: finiteNumberSchema,
-  /** As `level`, but over months. */
+  /** Like `level`, but averaged over months. */
   slow: finiteNumberSchema,
-  /** The highest while it was new. */
+  /** The highest level while the identity was new. */
   first: finiteNumberSchema,
-  /** The day since 1970 on which people were last told of it, and with what count. */
+  /** The day since 1970 of the last alert, and the count that triggered it. */
   told: finiteNumberSchema,
   toldOf: finiteNumberSchema,
-  /** The last such day that nothing was learnt from. */
+  /** The last day that was excluded from learning as an outlier. */
   doubted: finiteNumberSchema,
 });
 
-/** What an identity did before, and does now. */
+/** An identity's history and current activity. */
 export interface IdentityUsageBaseline extends v.InferOutput<typeof identityStatisticsSchema> {
-  /** For people. */
+  /** The display name. */
   readonly name: string;
   window?: SlidingDistinctCounter;
-  /** The secrets that it has read before. */
+  /** The secrets that the identity has read before. */
   known?: SeenSecretSet;
 }
 
@@ -62,35 +62,44 @@ export const countToLogScale = (count: number): number => Math.log(count + COUNT
 export const logScaleToCount = (level: number): number =>
   Math.max(0, Math.floor(Math.exp(level) - COUNT_SMOOTHING_OFFSET));
 
-/** What came up on two days in a row is no surprise on the third: services change, and stay so. */
+/**
+ * Returns the typical level. A level reached on two consecutive days counts as typical, because services change for
+ * good.
+ */
 const getTypicalLevel = ({ level, last, before }: IdentityUsageBaseline): number =>
   Math.max(level, Math.min(last, before));
 
-/** What is usual for it, as far as it was so for long: nobody raises that step by step without an alert. */
+/**
+ * Returns the typical level, capped by the long-term level so that an attacker cannot raise it gradually without an
+ * alert.
+ */
 export const getLongTermTypicalLogScaleCount = (habit: IdentityUsageBaseline): number =>
   Math.min(getTypicalLevel(habit), habit.slow + MAX_LOG_DRIFT);
 
-/** Whether a level is so far beyond what is usual that nothing is learnt from it at first. @param factor as `updateBaselineForDay` */
+/**
+ * Reports whether a level is so far above the typical one that it is not learnt the first time.
+ * @param factor as for `updateBaselineForDay`.
+ */
 export const isOutlierLogScaleCount = (habit: IdentityUsageBaseline, level: number, factor: number): boolean =>
   Math.exp(level - getTypicalLevel(habit)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
- * Learns from a day that has ended.
- * @param factor how far anybody may go beyond what is usual
- * @returns how far the identity went, where that says something of others
+ * Updates an identity's baseline with a completed day.
+ * @param factor the factor by which any identity may exceed its typical level.
+ * @returns the day's peak relative to the typical level, if it should count towards the threshold for all identities.
  */
 export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, factor = 0): number | undefined {
   const { high, days } = habit;
   const isKnown = days >= MIN_BASELINE_DAYS;
   const beyond = Math.exp(high - getTypicalLevel(habit));
   const wasFar = habit.told === day && isOutlierLogScaleCount(habit, high, factor);
-  // People were told. Once may have been a thief; what is there again after a second alert is meant.
+  // An alert was raised. One outlier may be an attack; a repeat after a second alert is taken as intended.
   if (wasFar && day - habit.doubted > 14) {
     habit.doubted = day;
     return undefined;
   }
   if (wasFar) {
-    // Half of the way is enough for silence on the next day. If it was for two days only, less goes unnoticed after it.
+    // Moving half way avoids an alert on the next day, and hides less later if the rise lasted only two days.
     habit.level = habit.slow = Math.max(habit.level, high - Math.log(Math.max(1, factor)) / 2);
     habit.doubted = 0;
   } else if (days === 0) {
@@ -99,7 +108,7 @@ export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, 
     habit.level += towards(habit.level, high) / Math.min(SHORT_AVERAGE_DAYS, days + 1);
     habit.slow += towards(habit.slow, high) / (days < SHORT_AVERAGE_DAYS ? days + 1 : LONG_AVERAGE_DAYS);
   }
-  // Whoever was told of a rise knows where it is now.
+  // The rise has been reported, so the long-term level may follow it.
   if (habit.told === day) habit.slow = Math.max(habit.slow, getTypicalLevel(habit));
   if (!isKnown) habit.first = Math.max(habit.first, high);
   habit.days += 1;

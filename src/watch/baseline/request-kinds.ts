@@ -1,17 +1,19 @@
-/** What is counted of an identity, each by itself. */
+/** The kinds of request that are counted separately for each identity. */
 export const REQUEST_KINDS = ['secrets', 'credentials', 'logins', 'refusals'] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 interface SpikeBounds {
-  /** So many in ten minutes are never worth an alert. */
+  /** A ten-minute count up to this never alerts. */
   readonly floor: number;
-  /** So many always are, but of identities that do as much every day. */
+  /** A count above this always alerts, unless the identity typically reaches about as many. */
   readonly gross: number;
-  /** So many identities are told of one by one when they stand out within an hour; more are one alert. */
+  /** Up to this many identities that spike within an hour get separate alerts; further ones are grouped into one. */
   readonly alone: number;
 }
 
-/** Logins and refusals stand out together when something is down; secrets and credentials hardly do. */
+/**
+ * An outage makes logins and refusals spike for many identities at once; it rarely does so for secrets and credentials.
+ */
 export const SPIKE_THRESHOLD_BOUNDS: Readonly<Record<RequestKind, SpikeBounds>> = {
   secrets: { floor: 10, gross: 200, alone: 3 },
   credentials: { floor: 10, gross: 200, alone: 3 },

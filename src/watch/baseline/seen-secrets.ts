@@ -1,9 +1,9 @@
 import { HashedBitSet, type HashedBitSetIndex } from './bit-set.ts';
 
-/** With more, too many others would be taken for known: then what was not seen for longest is forgotten. */
+/** With more entries, hash collisions would hide too many new secrets, so the least recently seen ones are dropped. */
 const MAX_RECENT_SECRETS = 200;
 
-/** What somebody has read before, in memory that does not grow. */
+/** The secrets that an identity has read before, in constant memory. */
 export class SeenSecretSet {
   #recent = new HashedBitSet();
   #older = new HashedBitSet();
@@ -25,7 +25,7 @@ export class SeenSecretSet {
     this.#recent = new HashedBitSet();
   }
 
-  /** For the constructor. */
+  /** Returns the state for the constructor. */
   save(): readonly HashedBitSetIndex[] {
     const places = new Set<HashedBitSetIndex>();
     for (const bits of [this.#older, this.#recent]) bits.forEach((place) => places.add(place));

@@ -1,12 +1,12 @@
 const HOUR_MS = 3_600_000;
 
 /**
- * The time by which entries are counted. Clocks go back, and one server's may be hours or years off for a while: then its
- * entries count as if they came when the others' do, so that nothing is forgotten and nobody goes unseen by it.
+ * Maps entry times to a consistent clock. Clocks go back, and one server's may be off by hours or years for a while.
+ * Its entries are then shifted to the other servers' time, so that no history is lost and no activity is missed.
  */
 export class SkewTolerantClock {
   #now: number | undefined;
-  /** What it was before it leapt, for as long as nobody has gone on from there. */
+  /** The time before the last jump, until another entry continues from there. */
   #before: number | undefined;
   #skew = 0;
 
@@ -14,7 +14,7 @@ export class SkewTolerantClock {
     if (this.#now !== undefined && !near(time, this.#now)) {
       if (near(time - this.#skew, this.#now)) return time - this.#skew;
       if (this.#before !== undefined && near(time, this.#before)) {
-        // Others go on where it was before the leap: the leap was one server's alone.
+        // Other servers continue at the time before the jump, so only one server's clock jumped.
         this.#skew = this.#now - time;
         this.#before = undefined;
       } else {

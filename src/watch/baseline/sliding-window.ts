@@ -1,13 +1,13 @@
 import { HashedBitSet, type HashedBitSetIndex } from './bit-set.ts';
 
-/** How long half of what is counted together takes. */
+/** Half the length of the counting window. */
 export const HALF_SLIDING_WINDOW_MS = 5 * 60_000;
-/** What is older than so many halves is not late: the clock went back. */
+/** An entry older than this many half windows is not late: the clock went back. */
 const MAX_LATE_HALF_WINDOWS = 12;
 
-/** Counts different items in the last five to ten minutes, in memory that does not grow. */
+/** Counts distinct items in the last five to ten minutes, in constant memory. */
 export class SlidingDistinctCounter {
-  /** The half that an item was last seen in, since 1970. */
+  /** The number of the current half window since 1970. */
   #half: number;
   #now = new HashedBitSet();
   #before = new HashedBitSet();
@@ -21,7 +21,10 @@ export class SlidingDistinctCounter {
     return HashedBitSet.items(this.#size);
   }
 
-  /** Goes on to the present. @param forget gets what is no longer counted */
+  /**
+   * Advances the window to `half`.
+   * @param forget called with each item that leaves the window.
+   */
   turn(half: number, forget?: (place: HashedBitSetIndex) => void): void {
     if (half <= this.#half && half >= this.#half - MAX_LATE_HALF_WINDOWS) return;
     this.#drop(forget);
@@ -30,7 +33,7 @@ export class SlidingDistinctCounter {
     this.#size = this.#before.size;
   }
 
-  /** What comes late counts all the same: it may well be what somebody wants to hide. */
+  /** Adds an item. Late items count too, since an attacker may want to hide exactly those. */
   add(place: HashedBitSetIndex): void {
     if (this.#now.add(place) && !this.#before.has(place)) this.#size += 1;
   }

@@ -13,7 +13,7 @@ import type { RequestKind } from './request-kinds.ts';
 import type { RequestSpike } from './all-identities-usage-baseline.ts';
 
 const RULE = 'spike';
-/** One that stands out for longer is the same alert. */
+/** A spike that continues within this time belongs to the same alert. */
 const QUIET_SECONDS = 3600;
 
 const CONTACT_OWNER_ADVICE =
@@ -47,7 +47,7 @@ const TEXTS: Readonly<
   },
 };
 
-/** Identities that do much more in ten minutes than is normal for them: see `UsageBaseline`. */
+/** Detects identities whose ten-minute request count is far above their baseline: see `UsageBaseline`. */
 export class SpikeRule implements WatchRule {
   #baseline: UsageBaseline;
   readonly #falseAlarmsAMonth: number | undefined;
@@ -70,7 +70,7 @@ export class SpikeRule implements WatchRule {
     const kind = getRequestKind(entry);
     if (kind === undefined) return;
     const { request } = entry;
-    // A login that was refused has an address only.
+    // A rejected login is identified only by its address.
     const id = getClientIdentity(entry) ?? request.remote_address ?? '';
     const item = (kind === 'secrets' ? getSecretPath(entry) : request.id) ?? '';
     const spike = this.#baseline.see(kind, id, formatClientName(entry) ?? id, item, at);
@@ -87,7 +87,7 @@ export class SpikeRule implements WatchRule {
   }
 }
 
-/** What a call counts as; undefined for none. */
+/** Returns the kind under which a request is counted, or undefined if it is not counted. */
 export function getRequestKind(entry: AuditEntry): RequestKind | undefined {
   if (isRefusedRequest(entry)) return 'refusals';
   if (isLoginRequest(entry)) return 'logins';
@@ -96,18 +96,18 @@ export function getRequestKind(entry: AuditEntry): RequestKind | undefined {
   return operation !== 'list' && operation !== 'delete' && makesCredential(type, path) ? 'credentials' : undefined;
 }
 
-/** What is said about a secret, without its value: `quorate secrets due` reads that of all. */
+/** Reports whether a request reads only a secret's metadata, which `quorate secrets due` does for all secrets. */
 const isMetadata = ({ request: { mount_point: mount = '', path }, response }: AuditEntry): boolean =>
   path.startsWith(`${mount}metadata/`) && typeof response?.data?.['current_version'] === 'number';
 
-/** Paths of the secrets engines of OpenBao 2.7 and Vault 1.14 that answer with a credential, after that of the mount. */
+/** Reports whether a path issues a credential, for the secrets engines of OpenBao 2.7 and Vault 1.14. */
 function makesCredential(type: string, path: string): boolean {
   if (type === 'token') return /^auth\/[^/]+\/create(?:\/|-orphan$|$)/.test(path);
   if (['', 'system', 'identity', 'cubbyhole', 'transit', 'transform', 'kmip'].includes(type)) return false;
   return /\/(?:creds|static-creds?|sts|issue|sign|sign-verbatim)\/|^gcp.*\/(?:token|key)$/.test(path);
 }
 
-/** A KV store of version 2 has the same secret under several paths. */
+/** Returns a secret's canonical path: KV version 2 serves the same secret under several paths. */
 function getSecretPath({ request }: AuditEntry): string {
   const { mount_point: mount = '', namespace, path } = request;
   return `${namespace?.path ?? ''}${mount}${path.slice(mount.length).replace(/^(?:data|metadata|subkeys)\//, '')}`;

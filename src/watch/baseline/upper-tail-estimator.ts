@@ -1,24 +1,24 @@
-/** Buckets are 5 % wide, from a twentieth to some 1,000 times. */
+/** Buckets are 5 % wide, and cover values from 1/20 to about 1,000. */
 const STEP = Math.log(1.05);
 const LOWEST = -60;
 const BUCKETS = 205;
 
-/** The share of all values that the tail is fitted to. */
+/** The fraction of all values that the tail is fitted to. */
 const TAIL_FRACTION = 0.01;
 
-/** A heavier tail than this says more of a few odd values than of what is to come. */
+/** A heavier tail than this reflects a few outliers rather than future values. */
 const MAX_PARETO_SHAPE = 0.3;
 
 /**
- * How far values go, learnt from a stream: a histogram whose buckets are a constant factor wide (as DDSketch's), which can
- * forget, and a generalised Pareto distribution over its highest values (peaks over threshold; Siffer et al., KDD 2017),
- * which says what is to be expected once in more values than there have been.
+ * Estimates high quantiles of a stream. Keeps a decaying histogram with logarithmic buckets (as in DDSketch), and fits
+ * a generalised Pareto distribution to its highest values (peaks over threshold; Siffer et al., KDD 2017), to
+ * extrapolate beyond the number of values seen.
  */
 export class UpperTailEstimator {
   readonly #buckets = new Float64Array(BUCKETS);
   #weight = 0;
 
-  /** How many values it is learnt from, less what is forgotten. */
+  /** The effective number of values, after decay. */
   get weight(): number {
     return this.#weight;
   }
@@ -29,13 +29,16 @@ export class UpperTailEstimator {
     this.#weight += 1;
   }
 
-  /** Leaves this share of the weight of all that was added. */
+  /** Multiplies the weight of all values by `share`. */
   fade(share: number): void {
     for (let index = 0; index < BUCKETS; index += 1) this.#buckets[index] = (this.#buckets[index] ?? 0) * share;
     this.#weight *= share;
   }
 
-  /** What only this share of the values will be above, with a margin for how few the highest are that say so. */
+  /**
+   * Returns the value that only the fraction `share` of values will exceed, with a margin for the tail's small sample
+   * size.
+   */
   limit(share: number): number {
     const { start, above } = this.#top();
     const threshold = valueOf(start - 0.5);
@@ -44,7 +47,7 @@ export class UpperTailEstimator {
     if (!(odds < 1)) return threshold * margin;
     const { shape, scale } = this.#fit(start, above, threshold);
     const beyond = Math.abs(shape) < 1e-3 ? -scale * Math.log(odds) : (scale / shape) * (odds ** -shape - 1);
-    // The fit is to many alike; a few that are unlike them are seen only in what there was.
+    // The fit assumes similar values, so also use the empirical quantile, which captures rare dissimilar ones.
     return Math.max(threshold + beyond, this.#seen(share)) * margin;
   }
 
@@ -55,7 +58,7 @@ export class UpperTailEstimator {
     return valueOf(index + 0.5);
   }
 
-  /** Where the highest hundredth starts, and how many values that is. */
+  /** Returns the first bucket of the top 1 % and the weight of the values from there on. */
   #top(): { readonly start: number; readonly above: number } {
     let above = 0;
     let start = BUCKETS;
@@ -63,7 +66,7 @@ export class UpperTailEstimator {
     return { start, above };
   }
 
-  /** By probability-weighted moments (Hosking and Wallis, 1987), which few values are enough for. */
+  /** Fits the distribution by probability-weighted moments (Hosking and Wallis, 1987), which work with few values. */
   #fit(start: number, above: number, threshold: number): { readonly shape: number; readonly scale: number } {
     let mean = 0;
     let weighted = 0;

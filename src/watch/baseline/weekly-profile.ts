@@ -1,17 +1,20 @@
 const HOURS = 168;
-/** An hour that fewer identities were seen in is taken as any other. */
+/** An hour with fewer samples is not given a lower threshold. */
 const MIN_SAMPLES_PER_HOUR = 20;
 
 /**
- * How much lower than the highest of the week each hour is, for all identities together, as logarithms. Each hour counts
- * as the busiest of itself and its neighbours, so that summer time and late jobs make no difference.
+ * How far each hour of the week is below the busiest one, as a logarithm, across all identities. Each hour takes the
+ * maximum of itself and its neighbours, to tolerate daylight saving time and late jobs.
  */
 export class WeeklyUsageProfile {
   readonly #means = new Float64Array(HOURS);
   readonly #seen = new Float64Array(HOURS);
   readonly #low = new Float64Array(HOURS);
 
-  /** @param hour since 1970 @param difference of an identity's count in it to what is usual for the identity */
+  /**
+   * @param hour the hour since 1970.
+   * @param difference an identity's level in that hour minus its typical level.
+   */
   add(hour: number, difference: number): void {
     const at = hour % HOURS;
     const seen = Math.min(500, (this.#seen[at] ?? 0) + 1);
@@ -19,12 +22,12 @@ export class WeeklyUsageProfile {
     this.#means[at] = (this.#means[at] ?? 0) + (difference - (this.#means[at] ?? 0)) / seen;
   }
 
-  /** Zero in the busiest hours, less in others. */
+  /** Returns an hour's offset: zero for the busiest hours, negative for others. */
   at(hour: number): number {
     return this.#low[hour % HOURS] ?? 0;
   }
 
-  /** Lets `at` answer by what was added. */
+  /** Recomputes the offsets that `at` returns from the samples. */
   settle(): void {
     const known = Array.from(this.#means, (mean, hour) =>
       (this.#seen[hour] ?? 0) < MIN_SAMPLES_PER_HOUR ? Infinity : mean,

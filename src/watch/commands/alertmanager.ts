@@ -8,23 +8,24 @@ import { formatAlertJson } from '../alert-format.ts';
 import type { Alert } from '../finding.ts';
 import type { WatchBackgroundTask } from '../follow/follow.ts';
 
-/** Alertmanager takes an alert for over that it has not heard of for so long, in milliseconds. */
+/** Alertmanager resolves an alert that is not resent within this time. */
 const ALERT_TTL_MS = 300_000;
-/** So what goes on is told it this often. */
+/** Interval at which open alerts are resent. */
 const RESEND_INTERVAL_MS = 60_000;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** Of alerts that are over and could not be told. */
+/** Limits the resolved alerts that wait to be sent. */
 const MAX_QUEUED_RESOLVED_ALERTS = 1000;
 
 interface AlertmanagerNotifier {
-  /** Has `beside` tell at once of an alert that began, or is over. */
+  /** Makes the next run of `beside` send an opened or resolved alert immediately. */
   readonly add: (alert: Alert) => void;
   readonly beside: WatchBackgroundTask;
 }
 
 /**
- * Keeps the Prometheus Alertmanager of `quorate.yaml` (its API v2) told of what goes on, and of what is over. It groups, mails
- * and pages. Undefined where none is named. @throws as files do.
+ * Creates a notifier that sends open and resolved alerts to the Prometheus Alertmanager in `quorate.yaml` (API v2),
+ * which groups and routes them. Returns undefined if none is configured.
+ * @throws as files do.
  */
 export async function createAlertmanagerNotifier(
   { alertmanager, manual }: AuditWatchConfig,
@@ -53,7 +54,7 @@ export async function createAlertmanagerNotifier(
         ...ended.map((alert) => toJson(alert, now, manual)),
         ...open.map((alert) => toJson(alert, now + ALERT_TTL_MS, manual)),
       ];
-      // What is new while this goes on is due again.
+      // Reset before sending, so that an alert added during the request triggers another one.
       isDue = false;
       try {
         if (alerts.length > 0) await post(alerts);
@@ -63,7 +64,7 @@ export async function createAlertmanagerNotifier(
         isWell = true;
       } catch (error) {
         isDue = true;
-        // Said once: it is tried again and again.
+        // Warn only once, since the request is retried continually.
         if (isWell) output.warn(`cannot send alerts to ${address}: ${(error as Error).message}`);
         isWell = false;
       }
@@ -86,7 +87,10 @@ function toJson(alert: Alert, ends: number, manual: string | undefined): object 
   };
 }
 
-/** @throws an Error with a message for people. */
+/**
+ * Sends the request.
+ * @throws an Error with a printable message.
+ */
 function send(url: URL, options: object, body: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const sent = (url.protocol === 'https:' ? requestHttps : requestHttp)(url, options, (reply) => {
@@ -96,7 +100,7 @@ function send(url: URL, options: object, body: string): Promise<void> {
       else reject(new Error(`it responded with status ${statusCode}`));
     });
     sent.on('timeout', () => sent.destroy(new Error('it did not respond in time')));
-    // The code alone: messages of TLS errors can hold what the other side sent.
+    // Prefer the code: messages of TLS errors can contain data sent by the server.
     sent.on('error', (error: NodeJS.ErrnoException) => {
       reject(new Error(error.code ?? error.message));
     });
@@ -104,7 +108,7 @@ function send(url: URL, options: object, body: string): Promise<void> {
   });
 }
 
-/** Read anew each time, as tokens are replaced. */
+/** Reads the token for every request, because it may be rotated. */
 async function readToken(file: string): Promise<string> {
   const token = await readSecretFile(file, { form: 'word' });
   try {

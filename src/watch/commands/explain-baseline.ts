@@ -10,7 +10,7 @@ import {
 } from '../baseline/format.ts';
 import { readWatchState } from '../follow/state-file.ts';
 
-/** `quorate watch --explain`: what a running watch has learnt of everybody, or of those who are named. */
+/** `quorate watch --explain`: shows the saved usage baselines of all identities, or of the named ones. */
 export async function explainBaseline(
   { output }: CommandContext,
   who: readonly string[],
@@ -21,7 +21,7 @@ export async function explainBaseline(
   const found = who.length === 0 ? normals : filterBaselinesByIdentity(normals, who);
   if (who.length > 0 && found.length === 0) {
     throw new QuorateError('usage', `there is no usage baseline for ${who.join(' ')}`, {
-      hint: 'A usage baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
+      hint: 'Specify a role, user or entity ID that has at least one day of logs. To list the busiest identities, run quorate watch --explain without arguments.',
     });
   }
   output.result({ normal: found.map(formatBaselineJson) }, () =>

@@ -6,13 +6,13 @@ import { listPath, readPath } from '../../vault/api/commands.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import type { WatchedApiKey } from '../expiring-api-keys.ts';
 
-/** As `quorate access key list` warns. */
+/** Matches the default of `quorate access key list`. */
 const EXPIRY_WARNING_DAYS = 14;
 const DAY_MS = 86_400_000;
-/** What lasts no longer is made for one job, or for a test, and nobody replaces it. */
+/** Keys with a shorter lifetime are issued for one job or test, and are never rotated. */
 const MIN_WATCHED_LIFETIME_MS = DAY_MS;
 
-/** Asks the cluster for the API keys of all roles that this login may list, each time with a login of its own. */
+/** Returns a function that lists the API keys of all roles visible to the token, logging in again for each call. */
 export function createApiKeyLister(
   context: CommandContext,
   cluster: ConnectedCluster,
@@ -34,7 +34,8 @@ export function createApiKeyLister(
 
 /** @throws QuorateError `denied`, `server-error`. */
 export async function listWatchedApiKeys(session: ClusterSession, now: number): Promise<readonly WatchedApiKey[]> {
-  // It names the mounts that a login has any right in, and every login may ask (OpenBao 2.7.2, Vault 1.14.0).
+  // This lists the mounts in which the token has any capability, and any token may read it (OpenBao 2.7.2, Vault
+  // 1.14.0).
   const { auth = {} } = ((await session.read(readPath('readVisibleMounts'))) ?? {}) as Mounts;
   const found: WatchedApiKey[] = [];
   const add = (role: string, keys: readonly ApiKey[]): void => {
@@ -60,7 +61,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
     } else if (about?.type === 'cert') {
       const path = listPath('listCertRoles', { mount_point: mount });
       for (const role of await session.list(path)) {
-        // A role that this login may not read would be taken for one without keys.
+        // Fail if the token may not read the role, which would otherwise appear to have no keys.
         await session.read(`${path}/${role}`);
         add(`${path}/${role}`, (await (await createCertificateApiKeyClient(session, { mount, role }))?.list()) ?? []);
       }
@@ -73,6 +74,6 @@ interface Mounts {
   readonly auth?: Readonly<Record<string, { readonly type?: string } | undefined>>;
 }
 
-/** A key for a week or two is not about to expire in its first half. */
+/** Reports whether a key expires soon. A short-lived key does not count in the first half of its lifetime. */
 const isExpiringSoon = (key: ApiKey, expires: number, now: number): boolean =>
   filterExpiringApiKeys([key], Math.min(EXPIRY_WARNING_DAYS, (expires - key.created) / 2 / DAY_MS), now).length > 0;

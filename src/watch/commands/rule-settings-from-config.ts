@@ -4,10 +4,10 @@ import { isQuorateError } from '../../core/errors.ts';
 import { buildMpcNodeVaultResources } from '../../wallet/setup/mpc-node-vault-resources.ts';
 import type { WatchRuleContext } from '../create-rules.ts';
 
-/** `quorate db setup` names what it makes so, whatever its file says. */
+/** The names that `quorate db setup` gives its policies and token roles, regardless of its file. */
 const DATABASE = /(?:^|\/)(?:sys\/policies\/acl|auth\/token\/roles)\/quorate-db-[^/]+$/;
 
-/** What `quorate.yaml` tells the rules: the nodes of the wallets, and what their setup writes. */
+/** Builds the rules' context from `quorate.yaml`: the wallets' MPC nodes, and the paths that their setup writes. */
 export function buildWatchRuleContext(config: Config | undefined): WatchRuleContext {
   const written = new Set<string>();
   const roles = new Map<string, string[]>();
@@ -17,7 +17,7 @@ export function buildWatchRuleContext(config: Config | undefined): WatchRuleCont
       for (const path of listNodeResourcePaths(wallet, node, described)) written.add(`${prefix}${path}`);
       return resolveMpcNodeAuth(wallet, node, described)?.role ?? [];
     });
-    // Where a node's login is not described, any role may be its own.
+    // If any MPC node's role is not configured, every role could be a node's.
     if (own.length === Object.keys(nodes).length) roles.set(wallet, own);
   }
   return {
@@ -38,7 +38,7 @@ function listNodeResourcePaths(
   try {
     return buildMpcNodeVaultResources(wallet, node, described).map(({ path }) => path);
   } catch (error) {
-    // Such a role is no role that a setup could have written.
+    // A setup would reject this role, and so cannot have written it.
     if (isQuorateError(error, 'policy')) return [];
     throw error;
   }

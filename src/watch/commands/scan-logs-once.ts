@@ -21,11 +21,13 @@ import { type WatcherOptions, AuditLogWatcher } from '../watcher.ts';
 interface Settings {
   readonly since?: string | undefined;
   readonly manual?: string | undefined;
-  /** The folder of the ceremonies' records. */
+  /** The folder of the ceremony records. */
   readonly records?: string | undefined;
 }
 
-/** `quorate watch --once`: evaluates logs. Exits with 0 only if they had entries, all understood, and no alert. */
+/**
+ * `quorate watch --once`: evaluates logs. Exits 0 only if they have entries, are fully understood and raise no alert.
+ */
 export async function scanAuditLogsOnce(
   context: CommandContext,
   files: readonly string[],
@@ -69,13 +71,16 @@ export async function scanAuditLogsOnce(
   return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
 }
 
-/** A server that is in use always writes. */
+/** A server that is in use always writes audit entries. */
 const EMPTY_LOG_HINT = 'Check that the server writes to this audit log, and that its audit device is enabled.';
 
 const sinceText = (from: number | undefined): string =>
   from === undefined ? '' : ` since ${new Date(from).toISOString().slice(0, 19)}Z`;
 
-/** Milliseconds since 1970 of `24h` before now, or of a date. @throws QuorateError `usage`. */
+/**
+ * Parses `--since`, a duration such as `24h` or a date, into milliseconds since 1970.
+ * @throws QuorateError `usage`.
+ */
 function parseSince(text: string, now: number): number {
   const seconds = parseDuration(text);
   const at =
@@ -85,7 +90,10 @@ function parseSince(text: string, now: number): number {
   return at;
 }
 
-/** Nothing found in a file that is no log proves nothing. @throws QuorateError `file-invalid`. */
+/**
+ * Rejects files that are not audit logs, in which finding nothing proves nothing.
+ * @throws QuorateError `file-invalid`.
+ */
 function assertReadableAuditLogs(alerts: readonly Alert[], logs: readonly AuditLogSummary[]): void {
   const truncated = logs.find(({ isTruncated = false }) => isTruncated);
   if (truncated !== undefined) {

@@ -30,7 +30,9 @@ import { explainBaseline } from './explain-baseline.ts';
 import { buildWatchRuleContext } from './rule-settings-from-config.ts';
 import { scanAuditLogsOnce } from './scan-logs-once.ts';
 
-/** `quorate watch`: finds who touches the keys outside a ceremony, by the audit logs. */
+/**
+ * `quorate watch`: monitors audit logs and alerts on suspicious activity, such as key operations outside a ceremony.
+ */
 export const command = defineCommand({
   arguments: [
     {
@@ -170,7 +172,7 @@ export const command = defineCommand({
   },
 });
 
-/** The cluster whose servers are asked too; undefined where none is described. */
+/** Connects to the cluster whose servers are also polled. Returns undefined if none is configured. */
 async function connectWatchedCluster(
   context: CommandContext,
   config: Config | undefined,
@@ -181,7 +183,7 @@ async function connectWatchedCluster(
   return config === undefined && !isNamed ? undefined : context.cluster(choice);
 }
 
-/** As systemd names it to a unit with a StateDirectory, else where programs of a person keep theirs. */
+/** Returns the state file: `--state`, else in systemd's StateDirectory, else in the user's XDG state folder. */
 async function resolveStateFile({ env, cwd }: CommandContext, named: string | undefined): Promise<string> {
   if (named !== undefined) return resolve(cwd, named);
   const home = env['XDG_STATE_HOME'] ?? join(env['HOME'] ?? cwd, '.local/state');

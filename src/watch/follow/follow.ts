@@ -13,39 +13,45 @@ import { LogFileFollower } from './log-file.ts';
 import { LogStreamFollower } from './log-stream.ts';
 import { readWatchState, writeWatchState } from './state-file.ts';
 
-/** Between two looks at the logs, in milliseconds. */
+/** Interval between reads of the logs. */
 const POLL_INTERVAL_MS = 500;
-/** Without an alert the state is written this often: what was read since is read again after a crash, and told once. */
+/**
+ * Interval for saving the state when there is no alert. After a crash, later entries are read again and alert only
+ * once.
+ */
 const SAVE_INTERVAL_MS = 10_000;
-/** A rotation leaves no log at the path for a moment. */
+/** During a rotation, the log is briefly missing. */
 const MISSING_LOG_GRACE_MS = 10_000;
 /** A log that never pauses must not starve the other logs and the checks of the servers. */
 const MAX_TURN_MS = 1000;
-/** Longer than a finding waits for the record of a ceremony. */
+/** Longer than a finding waits for a ceremony's record. */
 const FLUSH_MS = 4500;
 
-/** `tell` gets every alert once; the state is written after it has returned. */
+/** `tell` receives every alert once. The state is saved after it returns. */
 interface FollowOptions extends WatcherOptions {
   /** A log with a `stream` is read from it; `log` is then only its name. */
   readonly logs: readonly (AuditLogSource & { readonly stream?: AsyncIterable<Buffer> })[];
   readonly stateFile: string;
-  /** Called whenever the logs were looked at, unless its last call goes on still. */
+  /** Tasks started after each read of the logs, unless their previous run is still in progress. */
   readonly beside?: readonly WatchBackgroundTask[];
   readonly signal: AbortSignal;
 }
 
-/** Work that does not hold up the logs. It handles its own errors. @param now in milliseconds since 1970. */
+/**
+ * A task that runs without blocking log processing, and handles its own errors.
+ * @param now milliseconds since 1970.
+ */
 export type WatchBackgroundTask = (watcher: AuditLogWatcher, now: number) => Promise<void>;
 
 interface FollowedLog {
   readonly source: AuditLogSource;
   readonly reader: LogFileFollower | LogStreamFollower;
-  /** When it was first seen missing; 0 while it is there, and infinite once that was reported. */
+  /** When the log was first seen missing; 0 while it exists, and infinite once it was reported missing. */
   missingSince: number;
 }
 
 /**
- * Follows logs until the signal comes or a stream ends.
+ * Follows logs until `signal` is aborted or a stream ends.
  * @throws QuorateError `file-invalid`, and as files do.
  */
 export async function followAuditLogs({

@@ -22,21 +22,21 @@ import {
 
 const READ_CHUNK_BYTES = 1 << 20;
 const LINE_FEED = 0x0a;
-/** After a rotation a server writes into the old file until it gets its signal: so long after its last line it is closed. */
+/** Idle time after which a rotated file is closed. A server writes to the old file until it gets SIGHUP. */
 const ROTATED_FILE_IDLE_MS = 60_000;
 
-/** How far a file was read, and which it is. */
+/** A file's identity and read position. */
 interface FilePosition {
   readonly head: LogFingerprint;
-  /** After the last whole line. */
+  /** The byte offset after the last complete line. */
   readonly offset: number;
 }
 
-/** What `quorate watch` knows of one log between two starts. */
+/** The state of one log that `quorate watch` keeps across restarts. */
 export interface LogCheckpoint {
-  /** The files that may not be read to their end, the oldest first. */
+  /** The files that may have unread lines, oldest first. */
   readonly places: readonly FilePosition[];
-  /** Files that begin later than this were never seen; in milliseconds since 1970. */
+  /** Files that start after this time, in milliseconds since 1970, have not been seen. */
   readonly newest: number;
 }
 
@@ -45,12 +45,12 @@ interface Segment {
   readonly descriptor: number;
   readonly id: string;
   head: LogFingerprint | undefined;
-  /** How many bytes were taken, those of an unfinished line too. */
+  /** Number of bytes read, including those of an unfinished line. */
   position: number;
   lines: AuditLogParser;
-  /** The time of its last change, while it is empty. */
+  /** The file's modification time, tracked while it is empty. */
   changed: number;
-  /** When it last grew, in milliseconds of this machine. */
+  /** Local time in milliseconds at which the file last grew. */
   grew: number;
 }
 
@@ -60,8 +60,8 @@ interface Archive extends FilePosition {
 }
 
 /**
- * The log at one path, followed through whatever happens to its file: renamed and made anew, copied and emptied, deleted,
- * compressed. Each line is given once.
+ * Follows the log at one path through renaming, copy-and-truncate, deletion and compression. Each line is returned
+ * once.
  */
 export class LogFileFollower {
   readonly path: string;
@@ -76,7 +76,7 @@ export class LogFileFollower {
   #unreadable = 0;
 
   /**
-   * @param memory without one the log is new, and read from its end on.
+   * @param memory the saved checkpoint. Without one, reading starts at the end of the log.
    * @param deleted a path in `/proc` to a deleted file of this log that the server still has open.
    */
   constructor(path: string, memory: LogCheckpoint | undefined, now: number, deleted?: string) {
@@ -88,7 +88,7 @@ export class LogFileFollower {
     if (segment !== undefined) this.#segments.unshift(atEnd(segment));
   }
 
-  /** The next entries, at most as many as a megabyte has; undefined when there is nothing more for now. */
+  /** Returns the entries in up to the next megabyte, or undefined if there is no new data. */
   async next(now: number): Promise<readonly AuditEntryWithTimestamp[] | undefined> {
     this.#look();
     if (this.#archives.length > 0) return this.#unpack();
@@ -100,14 +100,14 @@ export class LogFileFollower {
     return undefined;
   }
 
-  /** Whether lines are gone that nobody read, since this was last asked. */
+  /** Reports whether unread lines were lost since the last call. */
   takeLost(): boolean {
     const isLost = this.#isLost;
     this.#isLost = false;
     return isLost;
   }
 
-  /** How many damaged lines there were since this was last asked. */
+  /** Returns the number of unreadable lines since the last call. */
   takeUnreadable(): number {
     const count = this.#segments.reduce((sum, { lines }) => sum + lines.takeUnreadable(), this.#unreadable);
     this.#unreadable = 0;
@@ -144,7 +144,7 @@ export class LogFileFollower {
     for (const { descriptor } of this.#segments.splice(0)) closeSync(descriptor);
   }
 
-  /** Finds the files again, whatever they are called now, and those that came after them. */
+  /** Finds the checkpoint's files under their current names, and any newer files. */
   #resume({ places, newest }: LogCheckpoint): void {
     const files = listLogRotations(this.path);
     this.#isLost = places.some(({ head }) => !files.some((one) => one.head.hash === head.hash));
@@ -155,7 +155,7 @@ export class LogFileFollower {
     }
   }
 
-  /** Files that were rotated away before anybody saw them. */
+  /** Adds files that were rotated before they were seen. */
   #addMissed(): void {
     for (const segment of this.#segments) segment.head ??= readLogFingerprint(segment.descriptor);
     const known = new Set([...this.#segments, ...this.#archives].map(({ head }) => head?.hash));
@@ -171,19 +171,19 @@ export class LogFileFollower {
       this.#archives.push({ path, head, offset });
     } else {
       this.#segments.push({ ...segment, head, position: offset });
-      // The oldest first; without a line it is the newest.
+      // Oldest first. A file without a line is the newest.
       this.#segments.sort((a, b) => (a.head?.time ?? Infinity) - (b.head?.time ?? Infinity));
     }
   }
 
-  /** Sees whether the path has another file now, and whether one was emptied. */
+  /** Detects a new file at the path, and truncated files. */
   #look(): void {
     for (const segment of [...this.#segments]) {
       const { size, mtimeMs } = fstatSync(segment.descriptor);
       if (size < segment.position || !hasSameFingerprint(segment)) {
         this.#beginAnew(segment);
       } else if (segment.head === undefined && mtimeMs !== segment.changed) {
-        // It has its first lines, or had them and was emptied at once.
+        // The file has received its first lines, or did and was truncated immediately.
         segment.changed = mtimeMs;
         this.#addMissed();
       }
@@ -195,7 +195,7 @@ export class LogFileFollower {
     if (segment !== undefined) this.#segments.push(segment);
   }
 
-  /** What was not read yet of a file that was copied and emptied is in the copy. */
+  /** Restarts a file after copy-and-truncate. Its unread lines are read from the copy. */
   #beginAnew(segment: Segment): void {
     const { head, position, lines } = segment;
     this.#unreadable += lines.takeUnreadable();
@@ -211,10 +211,10 @@ export class LogFileFollower {
       segment.head = readLogFingerprint(segment.descriptor);
       this.#newest = Math.max(this.#newest, segment.head?.time ?? 0);
     }
-    // Without a whole line there is nothing to know the file by, nor an entry.
+    // Without a complete line, the file has neither a fingerprint nor an entry.
     if (segment.head === undefined) return undefined;
     const length = readSync(segment.descriptor, this.#buffer, 0, READ_CHUNK_BYTES, segment.position);
-    // What was read is of another time if the file was emptied meanwhile: the next look begins anew.
+    // If the file was truncated meanwhile, discard the data. The next check restarts the file.
     if (length === 0 || !hasSameFingerprint(segment)) return undefined;
     segment.position += length;
     segment.grew = now;
@@ -296,7 +296,7 @@ function open(path: string): Segment | undefined {
   };
 }
 
-/** The same, to be read from behind its last whole line. */
+/** Returns the segment positioned after its last complete line. */
 function atEnd(segment: Segment): Segment {
   const { size } = fstatSync(segment.descriptor);
   const start = Math.max(0, size - READ_CHUNK_BYTES);
@@ -309,6 +309,6 @@ const idOf = ({ dev, ino }: Stats): string => `${dev}:${ino}`;
 
 const statOf = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
 
-/** Whether a file begins as it did. */
+/** Reports whether a file still has the same first line. */
 const hasSameFingerprint = ({ descriptor, head }: Segment): boolean =>
   head === undefined || readLogFingerprint(descriptor)?.hash === head.hash;

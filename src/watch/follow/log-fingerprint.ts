@@ -3,24 +3,24 @@ import { closeSync, fstatSync, openSync, existsSync, readdirSync, realpathSync }
 import { basename, dirname, join } from 'node:path';
 import { readDecompressedHead } from '../../core/files/decompress.ts';
 
-/** As much of a file as its first line is looked for in. */
+/** The number of bytes searched for a file's first line. */
 const FINGERPRINT_BYTES = 8192;
 const LINE_FEED = 0x0a;
 const ENTRY_TIME = /"(?:@timestamp|time)\\?":\\?"([^"\\]+)/;
 const ANY_TIME = /(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:?\d\d))/;
 
 /**
- * What a log begins with. Together with its inode it tells one file from another: a new file may get the inode of a deleted
- * one, and a compressed copy has another inode.
+ * Identifies a log file by its first line. The inode alone is not enough: a new file may reuse a deleted file's inode,
+ * and a compressed copy has a different one.
  */
 export interface LogFingerprint {
-  /** The SHA-256 of its first line, in hexadecimal. */
+  /** The SHA-256 of the first line, in hexadecimal. */
   readonly hash: string;
-  /** When that was written, in milliseconds since 1970. */
+  /** The time of the first line, in milliseconds since 1970. */
   readonly time: number;
 }
 
-/** Undefined while there is no whole line. */
+/** Reads a file's fingerprint. Returns undefined until it has a complete line. */
 export const readLogFingerprint = (descriptor: number): LogFingerprint | undefined =>
   computeLogFingerprint(readDecompressedHead(descriptor, FINGERPRINT_BYTES).content);
 
@@ -41,8 +41,8 @@ export interface FingerprintedLogFile {
 }
 
 /**
- * The log itself and what was rotated away from it (`audit.log`, `audit.log.1`, `audit.log-20261224.gz`), the oldest first.
- * What is empty, or cannot be read, is left out.
+ * Lists a log and its rotated files (`audit.log`, `audit.log.1`, `audit.log-20261224.gz`), oldest first. Skips empty
+ * and unreadable files.
  */
 export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
   // Kubernetes rotates the file that the link in /var/log/containers points to.
@@ -51,7 +51,7 @@ export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
   const found = (existsSync(folder) ? readdirSync(folder) : [])
     .filter((name) => name.startsWith(basename(target)))
     .flatMap((name) => describe(name === basename(target) ? log : join(folder, name)) ?? []);
-  // While a log is copied to be emptied there are two: the log itself has all.
+  // During copy-and-truncate, two files have the same fingerprint. The log itself is the complete one.
   const own = found.find(({ path }) => path === log);
   return found
     .filter((one) => one === own || one.head.hash !== own?.head.hash)

@@ -15,12 +15,15 @@ const schema = v.object({
   rules: v.record(v.string(), v.unknown()),
 });
 
-/** What `quorate watch` knows when it starts again: how far each log was read, by its path, and what it has learnt. */
+/** The state that `quorate watch` keeps across restarts: each log's read position, by path, and the watcher's state. */
 interface State extends WatcherState {
   readonly logs: Readonly<Record<string, LogCheckpoint>>;
 }
 
-/** Undefined where there is none yet. @throws QuorateError `file-invalid`, and as files do. */
+/**
+ * Reads the state file. Returns undefined if it does not exist.
+ * @throws QuorateError `file-invalid`, and as files do.
+ */
 export async function readWatchState(file: string): Promise<State | undefined> {
   let stored: unknown;
   try {
@@ -36,7 +39,10 @@ export async function readWatchState(file: string): Promise<State | undefined> {
   });
 }
 
-/** Replaces it in one step: a crash leaves the old state or the new one. @throws as files do. */
+/**
+ * Replaces the state file atomically, so that a crash leaves the old or the new state.
+ * @throws as files do.
+ */
 export async function writeWatchState(file: string, state: State): Promise<void> {
   await replaceFile(file, JSON.stringify({ version: 1, ...state }));
 }

@@ -7,12 +7,12 @@ import { isCanaryRequest } from '../watcher.ts';
 import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from './prometheus-format.ts';
 
 const SEVERITIES: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
-/** Working out what is normal for thousands takes a while, and it changes once a day. */
+/** Computing the baselines of thousands of identities is slow, and they change only once a day. */
 const LIMITS_CACHE_TTL_MS = 60_000;
 
-/** Counts what `quorate watch` does. As a rule it gets every entry, and finds nothing. */
+/** Collects the metrics of `quorate watch`. It is a rule so that it receives every entry, and reports no findings. */
 export class WatchMetrics implements WatchRule {
-  /** They are no calls of anybody, and show that the log is written. */
+  /** Canary requests are not counted as entries, but show that the log is being written. */
   readonly hearsCanaries = true;
   readonly #learnt: { readonly baseline: UsageBaseline };
   readonly #keys: { readonly next: number | undefined };
@@ -100,7 +100,7 @@ export class WatchMetrics implements WatchRule {
       {
         name: 'quorate_watch_normal_limit',
         type: 'gauge',
-        help: 'Spike alert threshold in requests per ten minutes at the busiest hour, by request kind; quantiles are over all monitored identities.',
+        help: 'Spike alert threshold (requests per ten minutes) in the busiest hour of the week. Quantile 0.5 is the median of all monitored identities, 1 the maximum.',
         samples: this.#normalLimits(),
       },
       {

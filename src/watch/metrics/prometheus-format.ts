@@ -10,7 +10,7 @@ export interface MetricFamily {
   readonly samples: readonly MetricSample[];
 }
 
-/** In the text format of Prometheus, version 0.0.4. Names and help are ours; label values may hold anything. */
+/** Formats metrics in the Prometheus text format 0.0.4. Only label values are untrusted and need escaping. */
 export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string => families.map(familyText).join('');
 
 function familyText({ name, type, help, samples }: MetricFamily): string {

@@ -7,7 +7,10 @@ interface Endpoint {
   readonly port: number;
 }
 
-/** `127.0.0.1:9105`, `[::1]:9105`, `localhost:9105`. @throws QuorateError `usage`. */
+/**
+ * Parses an address such as `127.0.0.1:9105`, `[::1]:9105` or `localhost:9105`.
+ * @throws QuorateError `usage`.
+ */
 export function parseMetricsAddress(text: string): Endpoint {
   const [, v6, host = v6, port = ''] = /^(?:\[([0-9a-fA-F:]+)\]|([\w.-]+)):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535 || (v6 !== undefined && !isIPv6(v6))) {
@@ -21,7 +24,10 @@ export interface MetricsServer {
   close(): void;
 }
 
-/** Answers `GET /metrics`, and nothing else. @throws QuorateError `usage` where it cannot listen. */
+/**
+ * Serves only `GET /metrics`.
+ * @throws QuorateError `usage` if it cannot listen on the address.
+ */
 export async function serveMetrics({ host, port }: Endpoint, text: () => string): Promise<MetricsServer> {
   const server = createServer((request, response) => {
     const isAsked = request.method === 'GET' && request.url?.replace(/\?.*$/, '') === '/metrics';

@@ -71,7 +71,7 @@ export function createBoundCidrViolationRule(): WatchRule {
 
 type Refusal = readonly [credential: string, what: string] | readonly [];
 
-/** The token exists, as it has an accessor, and was refused before its identity was read. */
+/** Recognises a token that exists, since it has an accessor, but was rejected before its identity was read. */
 function describeToken(entry: AuditEntry): Refusal {
   const { client_token_accessor: accessor = '', operation } = entry.request;
   if (accessor === '' || formatClientName(entry) !== undefined || !PERMISSION_DENIED.test(entry.error ?? '')) return [];

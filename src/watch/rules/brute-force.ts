@@ -11,15 +11,15 @@ const ADVICE: AlertRuleTemplate = {
   quiet: 3600,
 };
 
-/** So many refused logins in ten minutes. */
+/** Number of rejected logins in ten minutes that raises an alert. */
 const FAILED_LOGIN_THRESHOLD = 20;
 const WINDOW_MS = 600_000;
 const MAX_TRACKED_SOURCES = 5000;
 
-/** How many there were since a time. */
+/** The number of rejected logins since a given time. */
 const tally = v.object({ since: v.number(), count: v.number() });
 
-/** Somebody tries to log in again and again: from one address, or under one name from several. */
+/** Detects repeated failed logins from one address, or for one user name from several addresses. */
 export function createBruteForceRule(): WatchRule {
   const known = new LruMap(MAX_TRACKED_SOURCES, tally);
   return {

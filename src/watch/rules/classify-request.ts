@@ -52,7 +52,7 @@ export function lookUpRequestCategory(entry: AuditEntry): VaultRequestCategory |
   return matchers[method].find(({ pattern }) => pattern.test(relative))?.action;
 }
 
-/** Several rules ask about the same entry in turn. */
+/** Caches the last result, because several rules classify the same entry in turn. */
 let last: { readonly entry: AuditEntry; readonly action: VaultRequestCategory } | undefined;
 
 /** Classifies a request as ordinary use, or as a kind of administration. */
@@ -62,7 +62,10 @@ export function classifyRequest(entry: AuditEntry): VaultRequestCategory {
   return last.action;
 }
 
-/** A write that a later server version has added is reported. The ordinary writes of a secrets plugin are not known. */
+/**
+ * Classifies an unlisted request. Writes count as changes, since a later server version may have added them, except in
+ * secrets plugins, whose ordinary writes are unknown.
+ */
 function classifyUnlisted(entry: AuditEntry): VaultRequestCategory {
   if (!isWriteRequest(entry)) return 'use';
   const type = getRequestMountType(entry);
@@ -75,7 +78,7 @@ const KV_SETTINGS = /^(?:max_versions|cas_required|metadata_cas_required|delete_
 /** `quorate access key revoke` names a CRL by the serial number and the expiry of its one certificate. */
 const KEY_CRL = /-[\da-f]{32,40}-(\d{10})$/;
 
-/** Handles the requests whose path does not decide alone. */
+/** Refines the category of requests that the path alone does not determine. */
 function refine(entry: AuditEntry, action: VaultRequestCategory): VaultRequestCategory {
   const { operation, data, path } = entry.request;
   const type = getRequestMountType(entry);

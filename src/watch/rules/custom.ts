@@ -14,7 +14,7 @@ import {
 import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 
 /**
- * A rule of `quorate.yaml`, which reports the requests for some paths.
+ * Creates a rule from `quorate.yaml`, which reports requests for the given paths.
  * @param warn called once if the log shows that the rule names a KV secret as `vault kv` does, and so misses it.
  */
 export function createCustomRule(

@@ -7,8 +7,8 @@ import { buildAlertDeduplicationKey, getNamespacedPath } from '../rule.ts';
 const MAX_REQUESTS = 1000;
 
 /**
- * Returns a function that names the alert for a change. Changes are one alert only if identity, operation, path and
- * content are the same, so that an open alert hides no other change.
+ * Returns a function that builds the alert subject for a change. Changes share an alert only if identity, operation,
+ * path and content are the same, so that an open alert hides no other change.
  */
 export function createConfigChangeDeduplicationKeyBuilder(): (entry: AuditEntry) => string {
   // Two audit devices log the same request with different HMACs.

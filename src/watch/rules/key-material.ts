@@ -6,7 +6,7 @@ import { classifyRequest } from './classify-request.ts';
 const ADVICE: AlertRuleTemplate = {
   rule: 'key-material',
   severity: 'critical',
-  why: 'An exported key or a signed CA certificate works without the server. Data that a deleted key encrypted cannot be read.',
+  why: 'An exported key or a signed CA certificate works without the server. Deleting a key makes all data encrypted with it unreadable.',
   next: 'Find out who did this. If it was not planned, rotate an exported key, revoke a signed CA certificate, or restore a deleted key from a snapshot.',
   quiet: 3600,
 };

@@ -13,13 +13,15 @@ const ADVICE: AlertRuleTemplate = {
 };
 
 const MAX_IDENTITIES = 20_000;
-/** Who logs in from more networks than this is at home nowhere. */
+/** An identity with this many known networks triggers no further alerts. */
 const MAX_NETWORKS_PER_IDENTITY = 16;
 
-/** Methods by which jobs log in wherever they run, with a token that was signed for one of them. */
+/** Auth methods with which jobs log in from wherever they run, using a JWT issued to the job. */
 const ROAMING_AUTH_METHODS = new Set(['jwt', 'kubernetes']);
 
-/** Somebody logs in from a network from which they never did. The first one is learnt. */
+/**
+ * Detects a login from a network that the identity has not used before. Its first network is learnt without an alert.
+ */
 export function createNewNetworkRule(): WatchRule {
   const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
   return {
@@ -47,7 +49,7 @@ export function createNewNetworkRule(): WatchRule {
   };
 }
 
-/** What usually is one place: 256 addresses of IPv4, a site's prefix of IPv6. */
+/** Returns the prefix that usually covers one site: /24 for IPv4, /48 for IPv6. */
 function toNetworkPrefix(address: string): string {
   const plain = address.replace(/^::ffff:(?=\d+\.)/, '');
   if (isIPv4(plain)) return plain.replace(/\d+$/, '0/24');

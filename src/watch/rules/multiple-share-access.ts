@@ -15,7 +15,7 @@ const ADVICE: AlertRuleTemplate = {
 const MAX_IDENTITIES = 5000;
 const MAX_STORES_PER_IDENTITY = 16;
 
-/** One login asks for the key shares of several nodes, whatever its policies say. */
+/** Detects one identity that requests the key shares of several MPC nodes, regardless of its policies. */
 export function createMultipleShareAccessRule(shares: WalletSharePathDetector): WatchRule {
   const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
   return {
@@ -26,7 +26,7 @@ export function createMultipleShareAccessRule(shares: WalletSharePathDetector): 
       const { wallet, store } = share;
       const places = known.get(`${who} ${wallet}`, () => []);
       const path = getNamespacedPath(entry);
-      // Saved state may have whole paths in place of stores.
+      // Saved state may contain full paths instead of KV store mounts.
       const isKnown = places.some((one) => one === store || one.startsWith(`${store}data/${wallet}/`));
       if (!isKnown && places.length < MAX_STORES_PER_IDENTITY) places.push(store);
       if (places.length < 2) return;

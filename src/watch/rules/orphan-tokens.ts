@@ -13,7 +13,7 @@ export class OrphanTokenDetector {
   readonly #roles = new LruMap(MAX_ROLES, v.boolean());
   readonly memory = this.#roles.memory;
 
-  /** Describes the token that a request has created, if it is one of these. */
+  /** Describes the token that a request created, if it is such an orphan token. */
   describe(entry: AuditEntry): string | undefined {
     const { path, namespace, data } = entry.request;
     const [, endpoint, name] = TOKEN_PATH.exec(path) ?? [];
@@ -32,7 +32,7 @@ export class OrphanTokenDetector {
       if (!isSet(data?.['no_parent'])) return undefined;
       return token == null ? 'an orphan token' : describeIfLongLived(policies, token.token_ttl, hasPeriod);
     }
-    // A scheduler issues orphans for its jobs by a role all day, but not with its own policies.
+    // Schedulers routinely create orphan tokens for jobs through a role, but not with their own policies.
     const isPeriodic = this.#roles.peek(role);
     if (isPeriodic === undefined || !policies.some((policy) => entry.auth?.policies?.includes(policy)))
       return undefined;
@@ -55,5 +55,5 @@ function describeIfLongLived(policies: readonly string[], ttl: unknown, isPeriod
   return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
 }
 
-/** Text is logged as an HMAC, so any text may mean true. */
+/** Strings are logged as HMACs, so any non-empty string may mean true. */
 const isSet = (value: unknown): boolean => value != null && value !== false && value !== 0 && value !== '';

@@ -8,7 +8,7 @@ const ADVICE: AlertRuleTemplate = {
   quiet: 3600,
 };
 
-/** A token with the policy `root` is used: one alert for each token. */
+/** Detects the use of a token with the `root` policy, with one alert per token. */
 export const rootTokenRule: WatchRule = {
   see(entry, at, report) {
     if (entry.auth?.policies?.includes('root') !== true) return;

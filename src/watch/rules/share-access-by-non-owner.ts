@@ -13,13 +13,13 @@ const ADVICE: AlertRuleTemplate = {
   rule: 'foreign-share',
   severity: 'critical',
   why: 'Only an MPC node itself should access its key share. An attacker with a threshold of shares can sign for the wallet.',
-  next: "Block this identity. If the share was returned, refresh the wallet's shares: quorate shares refresh.",
+  next: "Block this identity. If the server allowed the request, refresh the wallet's shares: quorate shares refresh.",
   quiet: 3600,
 };
 
 /**
- * A key share is asked for by anybody but its node.
- * @param roles the roles that a wallet's nodes log in as; without them, the policy of a node is enough.
+ * Detects a request for a key share by any client other than its MPC node.
+ * @param roles returns the auth roles of a wallet's MPC nodes. If they are unknown, having a node's policy is enough.
  */
 export function createNonOwnerShareAccessRule(
   shares: WalletSharePathDetector,

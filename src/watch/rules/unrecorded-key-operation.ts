@@ -17,16 +17,18 @@ const ADVICE: AlertRuleTemplate = {
   quiet: 3600,
 };
 
-/** Who may do this alone does not need the shares of others, and it belongs into a ceremony all the same. */
+/** Keyring rotation needs no shares, but should still happen in a ceremony. */
 const KEYRING = /^sys\/rotate(?:\/keyring)?$/;
-/** The calls of an operation that takes shares. The first of them begins it, and servers have one of a kind at a time. */
+/**
+ * The steps of an operation that takes shares. `init` or `attempt` starts it; servers run one of each kind at a time.
+ */
 const STEP = /\/(?:(init|attempt)|update|verify)$/;
 
 const MAX_TRACKED_OPERATIONS = 100;
 
-/** Somebody changes the keys, or seals the servers: one alert for each operation that takes shares. */
+/** Detects key operations and seals, with one alert per operation that takes shares. */
 export function createUnrecordedKeyOperationRule(): WatchRule {
-  /** When the last operation of each kind began. */
+  /** The start time of the last operation of each kind. */
   const begun = new LruMap(MAX_TRACKED_OPERATIONS, v.string());
   return {
     see(entry, at, report) {
@@ -38,7 +40,7 @@ export function createUnrecordedKeyOperationRule(): WatchRule {
       const kind = `${namespace?.path ?? ''} ${operation}`.trim();
       const step = STEP.exec(path);
       if (step?.[1] !== undefined && call !== 'delete' && !refused) begun.set(kind, entry.time);
-      // Custodians log in as themselves, and who cancels an operation is somebody else again.
+      // Group by operation, not by client: each custodian, and the operator who cancels, has a different identity.
       const subject =
         step === null || refused
           ? buildAlertDeduplicationKey(entry, kind)

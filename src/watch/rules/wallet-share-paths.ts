@@ -4,13 +4,13 @@ import { isRecord } from '../../vault/responses/field-reader.ts';
 import { LruMap } from '../lru-map.ts';
 import { getRequestMountPath, type WatchRule } from '../rule.ts';
 
-/** A node's envelopes, and the parts of large ones, in a KV engine of version 2. */
+/** The paths of an MPC node's envelopes, and of the parts of large ones, in a KV version 2 engine. */
 const SHARE_PATH = /^(?:data|subkeys|metadata|delete|undelete|destroy)\/([a-z0-9-]+)\/(?:envelopes|(parts)\/[^/]+)$/;
 const MAX_STORES = 5000;
 
 export interface WalletShareAccess {
   readonly wallet: string;
-  /** The mount with its namespace, which belongs to one node. */
+  /** The mount with its namespace, which belongs to one MPC node. */
   readonly store: string;
 }
 
@@ -30,7 +30,7 @@ export class WalletSharePathDetector implements WatchRule {
     this.#wallets = wallets;
   }
 
-  /** It reports nothing. It is a rule so that its memory is saved. */
+  /** Reports nothing. This class is a rule only so that its state is saved. */
   see(): void {
     // `find` learns from the entries.
   }
@@ -52,7 +52,10 @@ export class WalletSharePathDetector implements WatchRule {
   }
 }
 
-/** The names of fields are logged in plaintext. Undefined if the entry does not show the secret. */
+/**
+ * Reports whether a secret has share envelopes, by its field names, which are logged in plaintext. Returns undefined if
+ * the entry does not show the secret.
+ */
 function hasEnvelopes({ request, response }: AuditEntry): boolean | undefined {
   const secret = response?.data?.['data'] ?? request.data?.['data'];
   if (!isRecord(secret)) return undefined;

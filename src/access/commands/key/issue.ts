@@ -19,7 +19,7 @@ import {
   warnIfTtlCapped,
 } from './options.ts';
 
-/** `quorate access key issue ROLE`: a new API key, into a file. */
+/** `quorate access key issue ROLE`: issues an API key and writes it to a file. */
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
@@ -55,7 +55,7 @@ export const command = defineCommand({
     const once = values['idempotency-key'];
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined', {
-        hint: 'A wrapped key can be unwrapped only once, so a retry could not return it again.',
+        hint: 'With --idempotency-key, a repeated command returns the same API key, but a wrapped key can be unwrapped only once.',
       });
     }
     const output = resolveApiKeyOutputFile(context, values.output);

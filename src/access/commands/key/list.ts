@@ -18,7 +18,7 @@ import { apiKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;
 
-/** `quorate access key list`: who has which key; 5 when one is about to expire. */
+/** `quorate access key list`: lists API keys and their owners; exits 5 if a key is about to expire. */
 export const command = defineCommand({
   arguments: [
     {

@@ -25,7 +25,10 @@ export const apiKeyIssueOptions = {
     description: 'write a single-use wrapping token with this TTL instead of the API key',
   },
   'ttl': { value: 'TIME', description: "the API key's TTL (default and maximum: the role's secret-id-ttl)" },
-  'idempotency-key': { value: 'KEY', description: 'return the same API key to a retried job while it is valid' },
+  'idempotency-key': {
+    value: 'KEY',
+    description: 'a retry with the same KEY gets the same API key, unless that has expired or was revoked',
+  },
 } as const;
 
 /** @throws QuorateError `usage`. */
@@ -60,15 +63,18 @@ export function parseSecondsOption(name: string, text: string | undefined): numb
   return text === undefined ? undefined : parseDurationOption(name, text, '10m, 12h or 30d', 1);
 }
 
-/** The file that a key goes to. @throws QuorateError `usage`. */
+/**
+ * Resolves the path of the key's output file.
+ * @throws QuorateError `usage`.
+ */
 export function resolveApiKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
   if (output !== undefined) return resolve(cwd, output);
   throw new QuorateError('usage', '--output must name a new file for the key, which is never printed');
 }
 
 /**
- * Has a key made once there is a file to put it into.
- * @param takeBack ends a key that could not be written; not called for one that the next try gets again.
+ * Creates the output file, then issues a key and writes it there.
+ * @param takeBack called with a key that could not be written; revokes it unless a retry would return the same key.
  * @throws QuorateError `file-exists`, `file-invalid`; as `make` does.
  */
 export async function issueApiKeyToFile<K extends IssuedApiKey>(
@@ -98,7 +104,7 @@ export async function issueApiKeyToFile<K extends IssuedApiKey>(
 const formatTimestamp = (time: number | undefined): string | null =>
   time === undefined ? null : new Date(time).toISOString().replace(/\.\d+/, '');
 
-/** A key as programs read it. */
+/** Converts a key to its JSON output form. */
 export const apiKeyToJson = (at: AuthRoleRef, key: ApiKey): Readonly<Record<string, unknown>> => ({
   role: at.role,
   accessor: key.accessor,
@@ -111,7 +117,7 @@ export const apiKeyToJson = (at: AuthRoleRef, key: ApiKey): Readonly<Record<stri
   overlapEnds: formatTimestamp(key.overlapEnds),
 });
 
-/** Says so where the server ends a key earlier than was asked for. */
+/** Warns if the server gave a key a shorter TTL than requested. */
 export function warnIfTtlCapped({ output }: CommandContext, keys: RoleApiKeyClient, key: ApiKey, wanted: number): void {
   const seconds = getCappedTtlSeconds(key, wanted);
   if (seconds === undefined) return;
@@ -120,7 +126,7 @@ export function warnIfTtlCapped({ output }: CommandContext, keys: RoleApiKeyClie
   );
 }
 
-/** Returns once a new key works at every peer that is known, and says where it does not. */
+/** Waits until a new key works on every known peer, and warns about peers on which it does not. */
 export async function awaitApiKeyReplication(
   { output, signal }: CommandContext,
   keys: RoleApiKeyClient,
@@ -131,7 +137,7 @@ export async function awaitApiKeyReplication(
   output.warn(`the key has not been replicated to ${late.join(' and ')} yet, and will be rejected there until it is`);
 }
 
-/** What somebody who tries again has to know of the key that they get. */
+/** Tells a retrying caller whether the returned key is reused, already rotated or newly issued. */
 export function reportIdempotentApiKeyResult(
   { output }: CommandContext,
   { again, afterEnded, replaced }: ApiKeyIssueResult,
@@ -140,11 +146,11 @@ export function reportIdempotentApiKeyResult(
   if (replaced)
     output.warn('this API key has been rotated and is due for revocation after the overlap period. Use the newer key');
   if (afterEnded) {
-    output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');
+    output.warn('the API key issued earlier with this --idempotency-key was revoked or has expired; issued a new key');
   }
 }
 
-/** What to tell whoever has just got a key. */
+/** Formats the output for a newly issued key. */
 export function formatIssuedApiKey(
   { output }: CommandContext,
   key: ApiKey,

@@ -7,7 +7,7 @@ import { listReplacedApiKeysToRevoke } from '../../secret-ids.ts';
 import { openApiKeyClientForRole } from '../../open-api-key-client.ts';
 import { authMountOption, parseAuthRole } from './options.ts';
 
-/** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
+/** `quorate access key revoke ROLE KEY...`: revokes keys and verifies the revocation. */
 export const command = defineCommand({
   arguments: [
     { name: 'ROLE', description: 'the auth role that the API keys belong to' },
@@ -52,7 +52,7 @@ export const command = defineCommand({
         ? listReplacedApiKeysToRevoke(await keys.list()).map(({ accessor }) => accessor)
         : accessors;
     const revoked: string[] = [];
-    // All are tried, whatever becomes of one; the first failure is told at the end.
+    // Try every key even if one fails, and report the first failure at the end.
     const failures: unknown[] = [];
     for (const accessor of all) {
       try {
@@ -72,7 +72,7 @@ export const command = defineCommand({
       ];
     });
     if (failures.length > 0) throw failures[0];
-    // Whoever revokes a leaked key must not take a wrong name for a success.
+    // A mistyped accessor must not look like success to an operator who is revoking a leaked key.
     if (revoked.length < accessors.length) {
       throw new QuorateError(
         'lease-unknown',

@@ -21,7 +21,7 @@ import {
   awaitApiKeyReplication,
 } from './options.ts';
 
-/** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
+/** `quorate access key rotate ROLE`: issues a new key; the old one stays valid for an overlap period. */
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'the auth role that the API key belongs to' }],
   options: {
@@ -65,7 +65,7 @@ export const command = defineCommand({
       return {
         holder,
         networks: old.networks,
-        // The role may allow less by now.
+        // The role's TTL may have been lowered since the old key was issued.
         ttl: ttl ?? (old.ttl > 0 && (keyTtl === 0 || old.ttl < keyTtl) ? old.ttl : undefined),
         replaces: { accessor: old.accessor, until: Date.now() + overlap * 1000 },
       };
@@ -110,7 +110,10 @@ function rotated(key: ApiKeyIssueResult): ApiKeyIssueResult {
   });
 }
 
-/** The one key of a holder that no other has replaced yet. @throws QuorateError `lease-unknown`, `usage`. */
+/**
+ * Returns the owner's only key that has not been replaced.
+ * @throws QuorateError `lease-unknown`, `usage`.
+ */
 function currentKey(keys: readonly ApiKey[], holder: string, role: string): ApiKey {
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
