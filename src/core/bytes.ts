@@ -1,6 +1,4 @@
-/**
- * One array of bytes out of several, in memory of its own: that of `Buffer.concat` may be a part of Node's shared pool.
- */
+/** Concatenates byte arrays into a new allocation. The result of `Buffer.concat` may be part of Node's shared pool. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
   let offset = 0;

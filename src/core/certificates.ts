@@ -3,21 +3,21 @@ import { readFileWithLimit } from './files/files.ts';
 import { decodeTextLeniently } from './text-encoding.ts';
 
 /*
- * Certificates as authorities, Windows and Kubernetes hand them over: PEM with anything around it, DER, a PKCS#7 chain, or
- * one of these in base64. Servers and Node want PEM.
+ * Converts certificates to PEM, which servers and Node require. Accepts the forms that CAs, Windows and Kubernetes
+ * produce: PEM with surrounding text, DER, a PKCS#7 chain, or any of these in base64.
  */
 
 const PEM = /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^]+?-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g;
 const CHAIN = /-----BEGIN (?:PKCS7|CMS)-----([^]+?)-----END/;
 
-/** A file of certificates as PEM: its own text where that is PEM already, or no certificate is found in it. */
+/** Reads a certificate file as PEM. Returns the text unchanged if it is already PEM or contains no certificate. */
 export async function readCertificates(path: string): Promise<string> {
   const bytes = await readFileWithLimit(path);
   const text = decodeTextLeniently(bytes);
   return text.includes('-----BEGIN CERTIFICATE') ? text : extractCertificates(bytes).join('\n') || text;
 }
 
-/** Every certificate in a file, in PEM; one that is broken stays as it is. */
+/** Returns every certificate in a file as PEM. PEM blocks are not validated. */
 export function extractCertificates(bytes: Uint8Array): readonly string[] {
   if (bytes[0] === SEQUENCE && (bytes[1] ?? 0) >= 0x80) return inDer(bytes);
   const text = decodeTextLeniently(bytes);
@@ -30,7 +30,7 @@ export function extractCertificates(bytes: Uint8Array): readonly string[] {
 }
 
 const SEQUENCE = 0x30;
-/** `[0]`: the content of a PKCS#7 message, and the certificates in it. */
+/** The ASN.1 tag `[0]`, which marks both the content of a PKCS#7 message and its certificates. */
 const CONTEXT_TAG_0 = 0xa0;
 
 function inDer(bytes: Uint8Array): readonly string[] {
@@ -41,7 +41,7 @@ function inDer(bytes: Uint8Array): readonly string[] {
   }
 }
 
-/** The certificates of a PKCS#7 SignedData (RFC 2315, section 9.1), which is in DER where it only carries certificates. */
+/** Returns the certificates of a PKCS#7 SignedData (RFC 2315, section 9.1). A certificates-only message is in DER. */
 function readPkcs7Certificates(bytes: Uint8Array): readonly Uint8Array[] {
   const inside = (from: Uint8Array, tag: number): Uint8Array =>
     splitDerValues(from).find((part) => part.tag === tag)?.content ?? new Uint8Array();
@@ -55,7 +55,7 @@ interface Part {
   readonly content: Uint8Array;
 }
 
-/** The values that follow each other in DER; up to the first that is none. */
+/** Splits consecutive DER values, stopping at the first malformed one. */
 function splitDerValues(bytes: Uint8Array): readonly Part[] {
   const parts: Part[] = [];
   for (let at = 0; at + 2 <= bytes.length;) {

@@ -7,7 +7,7 @@ interface Network {
   readonly length: number;
 }
 
-/** Undefined for what is no network. An address without a length is a network of its own. */
+/** Parses a CIDR block, or returns undefined. An address without a prefix length is a single-host network. */
 function readNetwork(text: string): Network | undefined {
   const [address = '', length, ...more] = text.split('/');
   const family = isIPv4(address) ? 'ipv4' : isIPv6(address) && !address.includes('%') ? 'ipv6' : undefined;
@@ -17,7 +17,7 @@ function readNetwork(text: string): Network | undefined {
   return { address: new SocketAddress({ address, family }).address, family, length: Number(length ?? bits) };
 }
 
-/** Why servers would refuse it, or take it for something else. */
+/** Explains why a server would reject or misread `text` as a CIDR block. */
 function describeCidrError(text: string): string {
   if (/(?:^|\.)0\d/.test(text)) return 'remove leading zeros: some programs read such numbers as octal';
   if (/\/\d+\./.test(text)) return 'use a prefix length, such as /24, instead of a netmask';
@@ -26,8 +26,8 @@ function describeCidrError(text: string): string {
 }
 
 /**
- * A network, or one address, as people write it; it comes out with its length and as servers store it: `10.20.0.0/16`,
- * `fd00::/8`. Zeros that could be left out make them store an AppRole's IPv6 networks broken (OpenBao 2.7.2, Vault 1.14.0).
+ * A CIDR block or single address, normalised to the form that servers store: `10.20.0.0/16`, `fd00::/8`. Redundant
+ * zeros make servers corrupt an AppRole's IPv6 networks (OpenBao 2.7.2, Vault 1.14.0).
  */
 export const cidrSchema = v.pipe(
   v.string(),
@@ -41,7 +41,7 @@ export const cidrSchema = v.pipe(
   }),
 );
 
-/** Whether two lists mean the same networks, however they are written. */
+/** Reports whether two lists denote the same networks, regardless of notation. */
 export function areSameNetworks(some: readonly string[], others: readonly string[]): boolean {
   const isIn = (list: readonly string[], one: string): boolean => list.some((other) => sameNetwork(one, other));
   return some.every((one) => isIn(others, one)) && others.every((one) => isIn(some, one));

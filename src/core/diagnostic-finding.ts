@@ -1,7 +1,7 @@
 import { omitUndefined } from './omit-undefined.ts';
 import type { ErrorCode } from './errors.ts';
 
-/** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */
+/** `unchecked` is neither a pass nor a failure: the check did not run. A `note` is informational only. */
 export type Severity = 'ok' | 'note' | 'unchecked' | 'warning' | 'error';
 
 /** The result of one check. Each command maps it to its own released JSON on output. */
@@ -9,7 +9,7 @@ export interface Finding {
   /** The stable identifier that scripts match, in lower case: `seal`, `plugin-log`, `token`. */
   readonly code: string;
   readonly severity: Severity;
-  /** The checked object as displayed, where that is not the code: `token "a"`. */
+  /** The display name of the checked object, if different from the code: `token "a"`. */
   readonly subject?: string;
   readonly message: string;
   /** An instruction that fixes the problem. */

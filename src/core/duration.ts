@@ -2,10 +2,10 @@ import { QuorateError } from './errors.ts';
 
 const UNITS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 
-/** What people write for a time: a number and a unit, or several (`90s`, `15m`, `1h30m`). */
+/** A duration: one or more numbers with units (`90s`, `15m`, `1h30m`). */
 export const DURATION_PATTERN = /^(?:[0-9]{1,6}[dhms]){1,4}$/;
 
-/** Seconds of a text that `DURATION` matches; undefined for any other. */
+/** Converts a duration to seconds. Returns undefined unless it matches `DURATION_PATTERN`. */
 export function parseDuration(text: string): number | undefined {
   if (!DURATION_PATTERN.test(text)) return undefined;
   let seconds = 0;
@@ -14,14 +14,17 @@ export function parseDuration(text: string): number | undefined {
   return seconds;
 }
 
-/** Seconds that an option was given, at least `least`. @throws QuorateError `usage`, with `examples`. */
+/**
+ * Parses an option's value as a duration of at least `least` seconds.
+ * @throws QuorateError `usage`, with `examples`.
+ */
 export function parseDurationOption(name: string, text: string, examples: string, least = 0): number {
   const seconds = parseDuration(text);
   if (seconds !== undefined && seconds >= least) return seconds;
   throw new QuorateError('usage', `--${name} must be a duration such as ${examples}`);
 }
 
-/** Whole seconds in the two largest units that say something: `1h 30m`, `45s`, `0s`. */
+/** Formats seconds in the two largest non-zero units: `1h 30m`, `45s`, `0s`. */
 export function formatDuration(seconds: number): string {
   let rest = Math.max(0, Math.round(seconds));
   const parts: string[] = [];

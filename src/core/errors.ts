@@ -16,11 +16,11 @@ export const EXIT = {
 export type ExitStatus = (typeof EXIT)[keyof typeof EXIT];
 
 /**
- * Every way in which quorate fails, with the exit status it leads to.
- * Codes are a public contract: scripts match on them, so a code is never renamed or reused.
+ * All error codes, with their exit statuses. Codes are a public contract: scripts match on them, so a code is never
+ * renamed or reused.
  */
 export const ERROR_CODES = {
-  // Used wrongly: nothing was sent anywhere.
+  // Usage errors: no request was sent.
   'usage': EXIT.usage,
   'document-invalid': EXIT.usage,
   'file-missing': EXIT.usage,
@@ -39,7 +39,7 @@ export const ERROR_CODES = {
   'database-authority-unknown': EXIT.usage,
   'hsm-library-invalid': EXIT.usage,
   'hsm-token-ambiguous': EXIT.usage,
-  // A server, a peer or a program said no, or could not be reached.
+  // A server, peer or program refused the request or was unreachable.
   'server-error': EXIT.refused,
   'server-response': EXIT.refused,
   'server-unreachable': EXIT.refused,
@@ -132,14 +132,14 @@ export const ERROR_CODES = {
   'separation-unproved': EXIT.unverified,
   'hsm-key-unfit': EXIT.unverified,
   'hsm-decryption-failed': EXIT.unverified,
-  // The rest.
+  // Other.
   'bug': EXIT.bug,
   'cancelled': EXIT.cancelled,
 } as const satisfies Record<string, ExitStatus>;
 
 export type ErrorCode = keyof typeof ERROR_CODES;
 
-/** A fault in a document that a person wrote, with its place where that is known (both from 1). */
+/** An error in a hand-written document, with its 1-based position if known. */
 export interface DocumentIssue {
   readonly message: string;
   readonly line?: number;
@@ -147,19 +147,18 @@ export interface DocumentIssue {
 }
 
 export interface QuorateErrorDetails {
-  /** What the reader should do now. One or two sentences. */
+  /** The next step for the user, in one or two sentences. */
   readonly hint?: string | undefined;
-  /** For documents: every fault found. */
+  /** For documents: every error found. */
   readonly faults?: readonly DocumentIssue[];
-  /** In place of the code's own exit status, for commands that exit with the status of another program. */
+  /** Overrides the code's exit status, for commands that exit with the status of another program. */
   readonly exit?: number;
 }
 
 /**
- * The one error class of quorate. The message says what failed, the hint what to do.
- * It is made fresh where a failure is understood and never carries a request, a response, a header,
- * or a `cause`: any of these could hold a token or a share. Callers must not put values of secrets,
- * nor text that a server or a person supplied unchecked, into the message.
+ * quorate's error class. The message says what failed, the hint what to do. It is created where a failure is
+ * understood, and never carries a request, response, header or `cause`: any of these could contain a token or share.
+ * Callers must not put secrets, or unchecked text from a server or user, into the message.
  */
 export class QuorateError extends Error {
   readonly code: ErrorCode;
@@ -176,12 +175,12 @@ export class QuorateError extends Error {
     this.#exit = details.exit;
   }
 
-  /** The process exit status that this error leads to. */
+  /** The process exit status for this error. */
   get exit(): number {
     return this.#exit ?? ERROR_CODES[this.code];
   }
 
-  /** The same error with another exit status, unless it has one of its own, or somebody cancelled. */
+  /** Returns a copy with another exit status. Cancellations and errors with an explicit status are left unchanged. */
   endingWith(exit: number): QuorateError {
     if (this.code === 'cancelled' || this.#exit !== undefined) return this;
     return new QuorateError(this.code, this.message, {
@@ -191,7 +190,7 @@ export class QuorateError extends Error {
     });
   }
 
-  /** The shape that `--format json` prints under `error`. */
+  /** Returns the object that `--format json` prints under `error`. */
   toJSON(): Record<string, unknown> {
     return {
       code: this.code,
@@ -207,7 +206,7 @@ export class QuorateError extends Error {
   }
 }
 
-/** Somebody has left at a question. */
+/** The user cancelled a prompt. */
 export class PromptCancelledError extends QuorateError {
   constructor() {
     super('cancelled', 'cancelled at a prompt');
@@ -215,8 +214,8 @@ export class PromptCancelledError extends QuorateError {
 }
 
 /**
- * Lets through what a server, a file or a person did wrong, for those who go on all the same.
- * @throws `error` itself when somebody has cancelled, and when it is a bug.
+ * Narrows a caught error to an expected failure (of a server, file or user), for callers that continue after one.
+ * @throws `error` itself if it is a cancellation or a bug.
  */
 export function rethrowUnexpected(error: unknown): asserts error is QuorateError {
   if (!isQuorateError(error) || error.code === 'cancelled' || error.code === 'bug') throw error;
@@ -227,12 +226,12 @@ export function rethrowUnlessQuorateError(error: unknown): asserts error is Quor
   if (!isQuorateError(error) || error.code === 'bug') throw error;
 }
 
-/** Whether `error` is a QuorateError, of the given code when one is named. */
+/** Reports whether `error` is a QuorateError, optionally with the given code. */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
   return error instanceof QuorateError && (code === undefined || error.code === code);
 }
 
-/** Whether no whole answer came to a request, so that nobody knows from it whether it was carried out. */
+/** Reports whether a request got no complete response, so that its outcome is unknown. */
 export const isNoResponseError = (error: unknown): boolean =>
   isQuorateError(error, 'server-unreachable') || isQuorateError(error, 'server-timeout');
 

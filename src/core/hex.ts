@@ -1,8 +1,8 @@
 import { Secret } from './secret.ts';
 
-/** Hexadecimal for secrets: from bytes to bytes, without a string in between, which could not be wiped. */
+/** Hexadecimal encoding for secrets. Works on bytes only, because an intermediate string could not be wiped. */
 
-/** Lower-case hexadecimal as ASCII bytes, followed by `ending`. The caller wipes it. */
+/** Encodes as lower-case hexadecimal ASCII, followed by `ending`. The caller wipes the result. */
 export function encodeSecretHex(bytes: Uint8Array, ending = ''): Secret {
   const suffix = new TextEncoder().encode(ending);
   const text = new Uint8Array(bytes.length * 2 + suffix.length);
@@ -18,7 +18,7 @@ export function encodeSecretHex(bytes: Uint8Array, ending = ''): Secret {
   }
 }
 
-/** Exactly `size` bytes from digits of either case; undefined for any other text. The caller wipes them. */
+/** Decodes exactly `size` bytes from digits of either case, or returns undefined. The caller wipes the result. */
 export function decodeHex(text: Uint8Array, size: number): Uint8Array | undefined {
   if (text.length !== size * 2) return undefined;
   const bytes = new Uint8Array(size);
@@ -34,7 +34,7 @@ export function decodeHex(text: Uint8Array, size: number): Uint8Array | undefine
   return bytes;
 }
 
-/** The value of a hexadecimal digit; -1 for any other character. */
+/** Returns the value of a hexadecimal digit, or -1 for any other character. */
 export function parseHexDigit(character = 0): number {
   if (character >= 0x30 && character <= 0x39) return character - 0x30;
   const letter = character | 0x20;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-/** HTML that is safe to put into a page as it is. Only this file makes it out of text. */
+/** HTML that is safe to insert into a page unescaped. Only this module constructs it from text. */
 export class Html {
   readonly text: string;
 
@@ -11,8 +11,8 @@ export class Html {
 export type HtmlContent = Html | string | number | boolean | null | undefined | readonly HtmlContent[];
 
 /**
- * A template whose parts are markup and whose values are escaped, unless they are `Html` themselves. A list is joined;
- * undefined and null are nothing. The indentation of the template is left out.
+ * Template tag that builds HTML. Escapes values that are not `Html`, joins arrays, omits undefined and null, and strips
+ * the template's indentation.
  */
 export function markup(parts: TemplateStringsArray, ...values: readonly HtmlContent[]): Html {
   const tidy = parts.map((part) => part.replaceAll(/\n\s+/g, '\n').replace(/> $/, '>\n'));
@@ -34,24 +34,24 @@ const ENTITIES: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Also shows what would reorder or hide text on the page (bidirectional and invisible characters) as its number. */
+/** Escapes HTML, and replaces bidirectional and invisible characters, which could disguise text, with code points. */
 function escape(text: string): string {
   return text
     .replaceAll(/[&<>"']/g, (character) => ENTITIES[character] ?? '')
     .replaceAll(/[\p{Cc}\p{Cf}]/gu, (character) => `[U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase()}]`);
 }
 
-/** Text in the type that digests and requests are read in. */
+/** Renders text in monospace, for digests and requests. */
 export function renderHtmlCode(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<code>${text}</code>`;
 }
 
-/** A short value, such as a date or a name, that a table must not break across lines. */
+/** Renders a short value, such as a date or name, that a table must not break across lines. */
 export function renderNoWrapHtmlSpan(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<span class="unbroken">${text}</span>`;
 }
 
-/** A list of names and values; entries without a value are left out. */
+/** Renders a list of names and values, omitting entries without a value. */
 export function renderDefinitionList(entries: readonly (readonly [string, HtmlContent])[]): Html {
   const known = entries.filter(([, value]) => value !== undefined && value !== '');
   if (known.length === 0) return markup``;
@@ -67,8 +67,8 @@ export function renderDefinitionList(entries: readonly (readonly [string, HtmlCo
 }
 
 /**
- * A table, which a narrow screen shows as one block a row. Columns that are empty in every row are left out.
- * @param details for each row, long values such as digests: they get the table's full width below the row.
+ * Renders a table, omitting columns that are empty in every row. Narrow screens show each row as a block.
+ * @param details long values such as digests, shown at full width below the corresponding row.
  */
 export function renderHtmlTable(
   columns: readonly string[],
@@ -102,7 +102,7 @@ export function renderHtmlTable(
   </table>`;
 }
 
-/** A section with a heading, or nothing when there is nothing in it. */
+/** Renders a section with a heading. Returns undefined if there is no content. */
 export function renderHtmlSection(title: string, content: Html | undefined): Html | undefined {
   return content === undefined
     ? undefined
@@ -112,7 +112,7 @@ export function renderHtmlSection(title: string, content: Html | undefined): Htm
       </section> `;
 }
 
-/** The report's one style sheet: screens of any width, dark and light, and paper. */
+/** The report's style sheet, for all screen widths, dark and light mode, and print. */
 const STYLE = `
 :root { color-scheme: light dark; --ink: #1b1b1b; --soft: #5b5b5b; --paper: #fff; --line: #c9c9c9; --tint: #f3f3f1;
   --good: #14652f; --bad: #a11515; --badtint: #fdeeee; }
@@ -197,8 +197,8 @@ code { overflow-wrap: anywhere; }
 `;
 
 /**
- * A whole page that runs no script and loads nothing from anywhere.
- * @param more rules of its own, after those that all pages have; never anybody's text, as a style is not escaped.
+ * Renders a complete page that runs no script and loads no external resource.
+ * @param more additional CSS rules. They are not escaped, so they must never contain user input.
  */
 export function renderHtmlPage(title: string, body: Html, more = ''): string {
   const style = STYLE + more;

@@ -1,6 +1,6 @@
 /**
- * Does `work` for every item, so many at a time; the results in the order of the items. The first failure ends it: no
- * more items are begun.
+ * Runs `work` on every item, at most `limit` at a time, and returns the results in order. Rejects on the first failure,
+ * and starts no further items.
  */
 export async function mapConcurrent<T, R>(
   items: readonly T[],

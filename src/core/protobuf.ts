@@ -1,8 +1,9 @@
 import { concatBytes } from './bytes.ts';
 
 /*
- * The part of Protocol Buffers (proto3 wire format) that KMS plugins and Raft snapshots use: varints and length-delimited
- * fields. A compiler of .proto files and its run time would weigh more than the program, for messages of a few fields.
+ * The subset of Protocol Buffers (proto3 wire format) that KMS plugins and Raft snapshots use: varints and
+ * length-delimited fields. The messages have few fields, and a .proto compiler with its runtime would be larger than
+ * the program.
  */
 
 const VARINT = 0;
@@ -18,7 +19,7 @@ interface Field {
   readonly value: number | Uint8Array;
 }
 
-/** A message that breaks the wire format. Carries nothing of the message. */
+/** A violation of the wire format. The error contains no part of the message. */
 export class MalformedProtobufError extends Error {
   constructor() {
     super('the message is not a protobuf message');
@@ -26,7 +27,10 @@ export class MalformedProtobufError extends Error {
   }
 }
 
-/** The fields of a message in their order; those of fixed size are left out. @throws MalformedProtobufError */
+/**
+ * Decodes a message's fields in order, skipping fixed-size fields.
+ * @throws MalformedProtobufError
+ */
 export function decodeProtobuf(bytes: Uint8Array): Field[] {
   const fields: Field[] = [];
   let at = 0;
@@ -62,13 +66,16 @@ export function decodeProtobuf(bytes: Uint8Array): Field[] {
   return fields;
 }
 
-/** The last bytes of field `number`, which is what counts in proto3; empty without one. */
+/** Returns the bytes of field `number`, or an empty array. In proto3, the last occurrence wins. */
 export function readBytesField(fields: readonly Field[], number: number): Uint8Array {
   const value = fields.findLast((field) => field.number === number)?.value;
   return value instanceof Uint8Array ? value : new Uint8Array();
 }
 
-/** As `readBytesField`, as text. @throws MalformedProtobufError when it is not UTF-8. */
+/**
+ * Like `readBytesField`, but returns text.
+ * @throws MalformedProtobufError if the field is not UTF-8.
+ */
 export function readStringField(fields: readonly Field[], number: number): string {
   try {
     return UTF8.decode(readBytesField(fields, number));
@@ -77,13 +84,13 @@ export function readStringField(fields: readonly Field[], number: number): strin
   }
 }
 
-/** The last number of field `number`, 0 without one. */
+/** Returns the last varint of field `number`, or 0. */
 export function readNumberField(fields: readonly Field[], number: number): number {
   const value = fields.findLast((field) => field.number === number)?.value;
   return typeof value === 'number' ? value : 0;
 }
 
-/** A `map<string, string>`: entries of {1: key, 2: value}, a later one replacing an earlier one. */
+/** Reads a `map<string, string>`: entries of {1: key, 2: value}, where later entries replace earlier ones. */
 export function readMapField(fields: readonly Field[], number: number): Map<string, string> {
   const map = new Map<string, string>();
   for (const { number: of, value } of fields) {
@@ -94,10 +101,12 @@ export function readMapField(fields: readonly Field[], number: number): Map<stri
   return map;
 }
 
-/** A field for `message`: bytes (a message inside it too), text, a whole number, or a flag. Empty ones are left out. */
+/**
+ * A field for `encodeProtobuf`: bytes (or a nested message), text, an integer or a boolean. Empty values are omitted.
+ */
 type FieldToEncode = readonly [number: number, value: Uint8Array | string | number | boolean];
 
-/** Writes a message. Wipes nothing: the result holds copies of the bytes given. */
+/** Encodes a message. Wipes nothing: the result contains copies of the input bytes. */
 export function encodeProtobuf(...fields: readonly FieldToEncode[]): Uint8Array {
   const parts: Uint8Array[] = [];
   for (const [number, value] of fields) {
@@ -111,12 +120,12 @@ export function encodeProtobuf(...fields: readonly FieldToEncode[]): Uint8Array 
   return concatBytes(parts);
 }
 
-/** The fields of a `map<string, string>`. An empty value is an entry too. */
+/** Returns the fields of a `map<string, string>`, including entries with an empty value. */
 export function encodeMapField(number: number, map: Readonly<Record<string, string>>): FieldToEncode[] {
   return Object.entries(map).map(([key, value]) => [number, encodeProtobuf([1, key], [2, value])] as const);
 }
 
-/** A number in groups of seven bits, the lowest first. */
+/** Encodes a varint: groups of seven bits, least significant first. */
 function varintBytes(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = value;

@@ -9,7 +9,7 @@ export interface Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
 
-/** Node fires a longer timer at once. */
+/** Node fires longer timers immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
@@ -28,7 +28,7 @@ export function computeBackoffMs({ firstDelayMs, maxDelayMs }: Backoff, failures
 }
 
 export interface RetryOptions<T> extends Backoff {
-  /** The last attempt starts when this time is over. */
+  /** The last attempt starts when this timeout expires. */
   readonly timeoutMs: number;
   /** Selects the errors that are retried. Default: none. */
   readonly retryError?: (error: QuorateError, elapsedMs: number) => boolean;

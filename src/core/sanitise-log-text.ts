@@ -1,12 +1,14 @@
 import { isSecretArgument } from './secret-detection.ts';
 
 const MAX_TEXT_CHARACTERS = 300;
-/** Control characters, which could drive a terminal, marks that turn the writing direction round, and half characters. */
+/** Control characters (which could drive a terminal), bidirectional controls and lone surrogates. */
 const UNSAFE = /[\p{C}\p{Zl}\p{Zp}]/gu;
-/** Tokens and shares stand in paths where somebody typed one as a name. */
+/** A word or path segment. A token or share appears in a path if a user typed it as a name. */
 const WORD = /[^\s/"'=,;:()]+/g;
 
-/** Text of a log that stays text wherever it is shown: `\u001b` in place of what it stands for, 300 characters at most. */
+/**
+ * Makes log text safe to display: redacts secrets, escapes control characters (`\u001b`), truncates to 300 characters.
+ */
 export function sanitiseLogText(text: string): string {
   const safe = text
     .slice(0, MAX_TEXT_CHARACTERS + 1)

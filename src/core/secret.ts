@@ -4,24 +4,23 @@ import { QuorateError } from './errors.ts';
 const REDACTED = '[redacted]';
 
 /**
- * Bytes that must not be printed, logged or left in memory: a share, a token, a password.
- * Every way of turning it into text gives `[redacted]`. The bytes are copied into memory of their
- * own (never a slice of Node's shared pool), so that `wipe` erases what this object holds.
+ * Bytes that must not be printed, logged or left in memory: a share, token or password. Every conversion to text gives
+ * `[redacted]`. The bytes are copied to a separate allocation (never Node's shared pool), so that `wipe` erases them.
  *
- * What wiping cannot do: copies that the runtime made (a string that a prompt returned, a TLS
- * buffer, what the garbage collector moved) are beyond its reach. See docs/security.md.
+ * Wiping cannot reach copies made by the runtime: a string returned by a prompt, a TLS buffer, or memory that the
+ * garbage collector moved. See docs/security.md.
  */
 export class Secret {
   #bytes: Uint8Array | undefined;
 
-  /** Copies `bytes`; the caller keeps, and wipes, its own. */
+  /** Copies `bytes`. The caller wipes the original. */
   constructor(bytes: Uint8Array) {
     const own = new Uint8Array(bytes.length);
     own.set(bytes);
     this.#bytes = own;
   }
 
-  /** From text that JavaScript already made a string, as UTF-8. The string itself cannot be wiped. */
+  /** Creates a secret from a string, as UTF-8. The string itself cannot be wiped. */
   static fromText(text: string): Secret {
     const bytes = new TextEncoder().encode(text);
     try {
@@ -49,19 +48,19 @@ export class Secret {
     return use(this.#bytes);
   }
 
-  /** The secret as a string, where an interface takes nothing else (a header, C_Login). */
+  /** Returns the secret as a string, for interfaces that accept nothing else (a header, C_Login). */
   exposeText(): string {
     return this.expose((bytes) => new TextDecoder('utf-8', { fatal: false }).decode(bytes));
   }
 
-  /** Equality in time that does not depend on the bytes. */
+  /** Compares in constant time. */
   equals(other: Secret): boolean {
-    // Loaded here, as every command loads this file, and few of them compare.
+    // Loaded lazily: every command loads this file, and few compare secrets.
     const { timingSafeEqual } = process.getBuiltinModule('node:crypto');
     return this.expose((a) => other.expose((b) => a.length === b.length && timingSafeEqual(a, b)));
   }
 
-  /** A second secret with the same bytes, wiped on its own. */
+  /** Returns a copy, which must be wiped separately. */
   clone(): Secret {
     return this.expose((bytes) => new Secret(bytes));
   }

@@ -2,14 +2,14 @@ import { combine, split } from 'shamir-secret-sharing';
 
 /** Shamir's scheme over GF(2^8). A share has one byte for each byte of the secret, and then its x-coordinate. */
 
-/** The caller wipes the shares. */
+/** Splits a secret into `count` shares. The caller wipes them. */
 export function splitSecret(secret: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
   return split(secret, count, threshold);
 }
 
-/** The caller wipes the secret. Too few shares, or wrong ones, give a wrong secret and no error. */
+/** Reconstructs a secret, which the caller wipes. Too few or wrong shares give a wrong secret and no error. */
 export async function combineShares(shares: readonly Uint8Array[]): Promise<Uint8Array> {
-  // The library takes no Buffer, and no view of another class.
+  // The library rejects Buffer and other Uint8Array subclasses.
   const copies = shares.map((share) => Uint8Array.from(share));
   try {
     return await combine(copies);

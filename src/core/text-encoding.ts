@@ -2,22 +2,23 @@ import { isUtf8 } from 'node:buffer';
 import { QuorateError } from './errors.ts';
 
 /*
- * The one place in which the text of a file becomes UTF-8, whatever program saved it: with a byte order mark, in UTF-16
- * (Windows PowerShell's `>`, Notepad's "Unicode"), or as it should be. Bytes go in and come out, since it may be a secret.
+ * Converts file contents to UTF-8, from UTF-8 with or without a byte order mark, or from UTF-16 (Windows PowerShell's
+ * `>`, Notepad's "Unicode"). The conversion works on bytes, because the text may be a secret.
  */
 
 type Encoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE';
 
-/** Blanks that look like the ordinary one, as web pages, PDFs and word processors have them. */
+/** Unicode spaces that look like an ordinary space, as found in web pages, PDFs and word processors. */
 export const UNICODE_SPACES = /[\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]/g;
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
 /**
- * The same text in UTF-8 without a mark: a copy, which the caller wipes if it is secret. Line ends stay as they are.
- * @param name what messages call it.
- * @throws QuorateError `file-invalid` with the line, and nothing of the text, where it is in another encoding.
+ * Converts text to UTF-8 without a byte order mark, keeping its line endings. Returns a copy, which the caller wipes if
+ * it is secret.
+ * @param name the file name, for messages.
+ * @throws QuorateError `file-invalid` for an unsupported encoding, with the line number but none of the text.
  */
 export function toUtf8(bytes: Uint8Array, name: string): Uint8Array<ArrayBuffer> {
   const [encoding, mark] = detectEncoding(bytes);
@@ -28,12 +29,12 @@ export function toUtf8(bytes: Uint8Array, name: string): Uint8Array<ArrayBuffer>
   throw notText(name, encoding, line);
 }
 
-/** `toUtf8` as a string, for what is not secret. */
+/** Like `toUtf8`, but returns a string. Not for secrets. */
 export function decodeText(bytes: Uint8Array, name: string): string {
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(toUtf8(bytes, name));
 }
 
-/** `toUtf8`, or a copy of the bytes as they are where they are no text: whoever reads them says what they are not. */
+/** Like `toUtf8`, but returns an unchanged copy if the bytes are not text, so that their parser reports the error. */
 export function tryConvertToUtf8(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   try {
     return toUtf8(bytes, '');
@@ -42,7 +43,9 @@ export function tryConvertToUtf8(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   }
 }
 
-/** For armour and PEM, which are ASCII: ordinary blanks and line ends, whatever is around them in an older code page. */
+/**
+ * Decodes text around armour or PEM, which are ASCII. Normalises spaces and lone CRs, and tolerates legacy code pages.
+ */
 export function decodeTextLeniently(bytes: Uint8Array): string {
   const text = tryConvertToUtf8(bytes);
   return new TextDecoder(isUtf8(text) ? 'utf-8' : 'latin1')
@@ -52,8 +55,8 @@ export function decodeTextLeniently(bytes: Uint8Array): string {
 }
 
 /**
- * What a program reads that takes UTF-8 only, with its mark if it has one: nothing is converted that the program would
- * not convert. @throws QuorateError `file-invalid`, also for UTF-16.
+ * Decodes a file as a UTF-8-only program would: converts nothing, and keeps any byte order mark.
+ * @throws QuorateError `file-invalid`, also for UTF-16.
  */
 export function decodeStrictUtf8(bytes: Uint8Array, name: string): string {
   const [encoding] = detectEncoding(bytes);
@@ -74,7 +77,7 @@ const NAMES: Readonly<Record<string, string>> = {
   '\ufeff': 'a byte order mark',
 };
 
-/** `U+00A0 (a no-break space)`: how messages call a character that one cannot see, or takes for another. */
+/** Names an invisible or lookalike character for a message: `U+00A0 (a no-break space)`. */
 export function describeCharacter(character: string): string {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   const name =
@@ -83,21 +86,21 @@ export function describeCharacter(character: string): string {
 }
 
 /**
- * `U+00A0 (a no-break space): ` where such a blank or a typographic quote is at this place, else nothing. No other character
- * is told: it could be one of a secret.
+ * Returns a prefix such as `U+00A0 (a no-break space): ` if the character at `at` is a Unicode space, format character
+ * or typographic quote. Returns '' for any other character, which could be part of a secret.
  */
 export function describeLookalikeCharacter(text: string, at: number): string {
   const [character = ''] = text.slice(at, at + 1);
   return /^[^\P{Z} ]$|^[\p{Cf}\p{Pi}\p{Pf}]$/u.test(character) ? `${describeCharacter(character)}: ` : '';
 }
 
-/** Without the blanks and line ends around it. A view, not a copy. */
+/** Trims surrounding whitespace. Returns a view, not a copy. */
 export function trimWhitespaceBytes(text: Uint8Array): Uint8Array {
   const isInk = (byte: number): boolean => byte > 0x20;
   return text.subarray(Math.max(text.findIndex(isInk), 0), text.findLastIndex(isInk) + 1);
 }
 
-/** Without the empty lines behind the text, of which editors add one and people another. A view, not a copy. */
+/** Trims trailing newlines and blank lines, which editors and users add. Returns a view, not a copy. */
 export function trimTrailingNewlines(text: Uint8Array): Uint8Array {
   for (let end = text.length; ;) {
     let line = end;
@@ -107,7 +110,9 @@ export function trimTrailingNewlines(text: Uint8Array): Uint8Array {
   }
 }
 
-/** The encoding, and how many bytes its mark takes. Without a mark UTF-16 is known by the zeros that no text has. */
+/**
+ * Returns the encoding and the length of its byte order mark. UTF-16 without a mark is recognised by its zero bytes.
+ */
 function detectEncoding([first, second, third]: Uint8Array): readonly [Encoding, number] {
   if (first === 0xef && second === 0xbb && third === 0xbf) return ['UTF-8', 3];
   if (first === 0xff && second === 0xfe) return ['UTF-16LE', 2];
@@ -116,12 +121,12 @@ function detectEncoding([first, second, third]: Uint8Array): readonly [Encoding,
   return first === 0 && second !== undefined && second !== 0 ? ['UTF-16BE', 0] : ['UTF-8', 0];
 }
 
-/** Character by character, as a string of them all could not be wiped. Undefined when it is no UTF-16. */
+/** Converts UTF-16 one character at a time, because a whole string could not be wiped. Returns undefined if invalid. */
 function fromUtf16(bytes: Uint8Array, mark: number, encoding: Encoding): Uint8Array<ArrayBuffer> | undefined {
   if (bytes.length % 2 !== 0) return undefined;
   const units = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const encoder = new TextEncoder();
-  // A unit of two bytes becomes at most three.
+  // A two-byte code unit becomes at most three bytes.
   const text = new Uint8Array(((bytes.length - mark) / 2) * 3);
   const unitAt = (at: number): number => (at < bytes.length ? units.getUint16(at, encoding === 'UTF-16LE') : 0);
   try {
@@ -140,7 +145,7 @@ function fromUtf16(bytes: Uint8Array, mark: number, encoding: Encoding): Uint8Ar
   }
 }
 
-/** From 1. No character of UTF-8 has a line feed's byte in it. */
+/** Returns the 1-based number of the first invalid line. No multi-byte UTF-8 sequence contains a line feed byte. */
 function firstBadLine(text: Uint8Array): number {
   for (let line = 1, start = 0; ; line += 1) {
     const end = text.indexOf(LINE_FEED, start);

@@ -4,8 +4,8 @@ import { stripVTControlCharacters } from 'node:util';
 const GAP = '   ';
 
 /**
- * Lines of a borderless table, columns padded to their widest cell, for results and talk alike.
- * Widths count visible characters, so cells may carry colours. The header is optional.
+ * Formats a borderless table with an optional header, padding each column to its widest cell. Widths count visible
+ * characters, so cells may contain colour codes.
  */
 export function formatTable(rows: readonly (readonly string[])[], header?: readonly string[]): string[] {
   const all = header === undefined ? rows : [header, ...rows];
@@ -22,8 +22,8 @@ export function formatTable(rows: readonly (readonly string[])[], header?: reado
 }
 
 /**
- * `formatTable` where they fit into `width`. Else each row is a paragraph, with a line for each cell that is not empty, behind
- * the name of its column.
+ * Like `formatTable`, if the table fits in `width`. Otherwise formats each row as a paragraph, with one line per
+ * non-empty cell after its column name.
  */
 export function formatTableToWidth(
   rows: readonly (readonly string[])[],
@@ -39,10 +39,10 @@ export function formatTableToWidth(
   ]);
 }
 
-/** A time of RFC 3339 in UTC as people read it: `2027-01-12 09:00`. */
+/** Formats an RFC 3339 UTC time for display: `2027-01-12 09:00`. */
 export const formatUtcMinute = (time: string): string => time.slice(0, 16).replace('T', ' ');
 
-/** Breaks `text` at blanks into lines of at most `width` characters, each after `indent`. */
+/** Wraps `text` at whitespace into lines of at most `width` characters, each prefixed with `indent`. */
 export function wrapLines(text: string, width = 80, indent = ''): string[] {
   const lines: string[] = [];
   let line = '';
@@ -58,28 +58,28 @@ export function wrapLines(text: string, width = 80, indent = ''): string[] {
   return lines;
 }
 
-/** Text that begins behind `lead`, which may carry colours, and goes on below where it began. */
+/** Wraps text after `lead`, which may contain colour codes, and aligns the following lines with the text's start. */
 export function wrapWithHangingIndent(lead: string, text: string): string[] {
   const indent = ' '.repeat(displayWidth(lead));
   const [first = '', ...rest] = wrapLines(text, 80, indent);
   return [`${lead}${first.trimStart()}`, ...rest];
 }
 
-/** `1 lease`, `2 leases`. */
+/** Formats a count with its noun: `1 lease`, `2 leases`. */
 export function formatCount(number: number, one: string, many: string): string {
   return `${number} ${number === 1 ? one : many}`;
 }
 
-/** A path as a person in folder `cwd` would write it: relative to it when it lies inside, else as it is. */
+/** Returns `path` relative to `cwd` if it is inside that folder, otherwise unchanged. */
 export function formatRelativePath(cwd: string, path: string): string {
   const near = relative(cwd, path);
   return near === '' || near.startsWith('..') ? path : near;
 }
 
-/** East Asian letters, which terminals show twice as wide as others. */
+/** East Asian characters, which terminals display at double width. */
 const WIDE = /[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\uff01-\uff60]/gu;
 
-/** Columns of a terminal. Marks stand above, below or within the letter before them. */
+/** Returns the width in terminal columns. Combining marks have no width. */
 export function displayWidth(cell: string): number {
   const letters = stripVTControlCharacters(cell)
     .normalize('NFC')

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import { HAS_CERTIFICATE_STORE } from './platform/system.ts';
 
-/** Where Linux distributions keep what the machine trusts: all in one file, and one by one in a folder. */
+/** The system trust stores of Linux distributions: bundle files, and folders of single certificates. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -15,9 +15,9 @@ const FOLDERS = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
 /**
- * The certificate authorities, in PEM, that are trusted where none is named: the machine's, as for `bao` and `vault`,
- * those that Node brings, and those that NODE_EXTRA_CA_CERTS adds. Whoever connects and has no other gives these to
- * Node by name, as the launcher and `clearNodeDefaultCas` leave Node no default.
+ * Returns the PEM CA certificates to trust when none is configured: the system's (as for `bao` and `vault`), Node's
+ * bundled ones, and NODE_EXTRA_CA_CERTS. Callers must pass them to Node explicitly, because the launcher and
+ * `clearNodeDefaultCas` leave Node without defaults.
  */
 export function loadDefaultCaCertificates(): readonly string[] {
   const all = [
@@ -25,13 +25,13 @@ export function loadDefaultCaCertificates(): readonly string[] {
     ...getCACertificates('extra'),
     ...loadSystemCaCertificates(process.env),
   ];
-  // Most come twice, and reading one takes longer than comparing all, by the end of their signatures.
+  // Most appear twice. Deduplicating them all by the end of their signatures is faster than parsing one.
   return [...new Map(all.map((one) => [one.trimEnd().slice(-120).replaceAll(/\s/g, ''), one])).values()];
 }
 
 /**
- * What this machine trusts. SSL_CERT_FILE and SSL_CERT_DIR name other places, as for OpenSSL and programs written in Go.
- * (Node's own list of these reads every file several times, which takes longer than a whole command.)
+ * Returns the system's CA certificates. SSL_CERT_FILE and SSL_CERT_DIR override the locations, as in OpenSSL and Go.
+ * Node's own loader reads every file several times, which takes longer than a whole command.
  */
 function loadSystemCaCertificates(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
@@ -44,8 +44,8 @@ function loadSystemCaCertificates(env: Readonly<Record<string, string | undefine
 }
 
 /**
- * The files with what this machine trusts, for programs that take one: the most likely first. A folder of single
- * certificates is none.
+ * Returns the system's CA bundle files, most likely first, for programs that accept one file. Ignores certificate
+ * folders.
  */
 export function findCaBundleFiles(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   const { SSL_CERT_FILE: file = '', NODE_EXTRA_CA_CERTS: extra = '' } = env;
@@ -53,7 +53,7 @@ export function findCaBundleFiles(env: Readonly<Record<string, string | undefine
   return [bundle ?? '', extra].filter((one) => one !== '');
 }
 
-/** @param isBundled whether links, which lead to what is in the bundle too, are left out. */
+/** @param isBundled whether to skip symbolic links, whose targets are also in the bundle. */
 function listCertificateFiles(folder: string, isBundled: boolean): readonly string[] {
   try {
     const entries = readdirSync(folder, { withFileTypes: true });
@@ -72,11 +72,11 @@ function readPemCertificates(file: string): readonly string[] {
 }
 
 /**
- * Makes Node trust nobody by default. With the first context for TLS Node reads all its default authorities, also
- * where others are given (they would not be trusted there): that takes longer than asking a server does.
+ * Empties Node's default CA list. Node parses the whole list for the first TLS context, even if that context has its
+ * own CAs, and this takes longer than a request to the server.
  */
 export function clearNodeDefaultCas(): void {
-  // Node 22.15 to 22.18 and 24.0 to 24.4 cannot, and could import no such name; there it only takes longer.
+  // Node 22.15 to 22.18 and 24.0 to 24.4 lack this function, so a named import would fail. They are only slower.
   const tls: Partial<typeof import('node:tls')> = process.getBuiltinModule('node:tls');
   tls.setDefaultCACertificates?.([]);
 }

@@ -1,21 +1,21 @@
 import { randomBytes, webcrypto } from 'node:crypto';
 import { Secret } from './secret.ts';
 
-/** Certificates are made by @peculiar/x509; Node reads and checks them itself. */
+/** The @peculiar/x509 library, used to create certificates. Parsing and verification use Node. */
 export type X509Library = typeof import('@peculiar/x509');
 
 export async function loadX509(): Promise<X509Library> {
   // @peculiar/x509 needs the Reflect metadata API in place before it is loaded.
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
-  // Node's WebCrypto is the browser's but for the types.
+  // Node's WebCrypto differs from the browser's only in its types.
   x509.cryptoProvider.set(webcrypto as unknown as Parameters<typeof x509.cryptoProvider.set>[0]);
   return x509;
 }
 
 /**
- * The extension that lets an authority vouch for `names` alone, and for hosts below them: not for an address, which some
- * clients connect to, nor for any other mailbox or URI.
+ * Builds the extension that restricts a CA to `names` and their subdomains. It also excludes all IP addresses, which
+ * some clients connect to, and other mailboxes and URIs.
  */
 export async function buildNameConstraints(
   { Extension }: X509Library,
@@ -37,7 +37,7 @@ export async function buildNameConstraints(
 
 type ConstraintsExtension = InstanceType<X509Library['Extension']>;
 
-/** The host names that a certificate's critical name constraints permit; none where it has no such extension. */
+/** Returns the host names that a certificate's critical name constraints permit. Empty if it has no such extension. */
 export async function readPermittedDnsNames(
   certificate: InstanceType<X509Library['X509Certificate']>,
 ): Promise<readonly string[]> {
@@ -49,7 +49,7 @@ export async function readPermittedDnsNames(
   return Array.from(permittedSubtrees, ({ base }) => base.dNSName).filter((name) => name !== undefined);
 }
 
-/** 127 random bits: positive as an ASN.1 integer, and never zero. */
+/** Generates a random 127-bit serial number, which is non-zero and positive as an ASN.1 integer. */
 export function generateSerialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
@@ -60,7 +60,7 @@ export function ensureTrailingNewline(pem: string): string {
   return `${pem.trimEnd()}\n`;
 }
 
-/** PKCS #8 as PEM; the caller wipes it. */
+/** Exports a private key as PKCS #8 PEM. The caller wipes the result. */
 export async function exportPrivateKeyPem(key: webcrypto.CryptoKey): Promise<Secret> {
   const der = new Uint8Array(await webcrypto.subtle.exportKey('pkcs8', key));
   try {

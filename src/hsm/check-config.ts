@@ -25,20 +25,20 @@ import type { Environment } from '../core/programs/run.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
-/** The type that names quorate's own plugin, whose settings are known in full. */
+/** The seal type of quorate's own plugin, whose settings can be fully validated. */
 export const QUORATE_KMS_SEAL_TYPE = 'quorate-kms';
 
-/** What the seal of a configuration is, when it is one of an HSM. */
+/** An HSM seal in a server configuration. */
 export interface ConfiguredHsmSeal {
   readonly seal: ParsedSealStanza;
-  /** The stanza of the plugin that serves it; undefined where the server brings it. */
+  /** The stanza of the seal's plugin; undefined for a built-in seal. */
   readonly plugin: PluginStanza | undefined;
 }
 
 /**
- * The settings of a seal as the server, or its plugin, reads them in this environment; without tokens where another
- * plugin serves it, of which nothing is known here.
- * @throws QuorateError `document-invalid` with all that is wrong.
+ * Returns a seal's settings as the server or its plugin reads them in this environment. For a third-party plugin, the
+ * result has no HSM tokens.
+ * @throws QuorateError `document-invalid` with every error.
  */
 export function readHsmSealSettings(found: ConfiguredHsmSeal, server: ServerVariant, known: Environment): SealSettings {
   const source = findSettingsSource(found, server, known);
@@ -61,11 +61,11 @@ const BUILT_IN = new Set([
 ]);
 
 /**
- * What can be said of a server's configuration without an HSM, a plugin or the server: everything that would stop its
- * next start, and what is unwise. Never names the value of a PIN.
- * @param known the server's environment, as far as it is known.
- * @returns also the seals of an HSM: the one in use, and any that is migrated away from, which the server needs as well.
- * @param isEnvironmentKnown without that of the server, a setting that is missing may be there: it is no fault.
+ * Checks a server configuration offline, without the HSM, plugin or server. Reports errors that would stop the next
+ * start, and risky settings. Never reveals a PIN.
+ * @param known the known part of the server's environment.
+ * @param isEnvironmentKnown if false, a missing setting that the environment could supply is only a warning.
+ * @returns the findings and the HSM seals: those in use, and any being migrated from, which the server also needs.
  */
 export function checkSealConfig(
   file: ServerConfig,
@@ -244,7 +244,7 @@ function serverSealFindings(seal: ParsedSealStanza, server: ServerVariant): Sett
     ...(named ? [] : [reportMissing('token_label', '; set it or slot')]),
     ...(hmacKey === undefined || Object.keys(hmacKey).length > 0
       ? []
-      : [reportMissing('hmac_key_label', `: ${untried ?? ''} needs a second key, for an HMAC`)]),
+      : [reportMissing('hmac_key_label', `: the mechanism ${untried ?? ''} also needs an HMAC key`)]),
   ];
 }
 
@@ -262,12 +262,12 @@ function orInEnvironment(
   );
 }
 
-/** Of Vault Enterprise 1.16 and later, by its documentation. */
+/** The limit of Vault Enterprise 1.16 and later, according to its documentation. */
 const MAX_ACTIVE_SEALS = 3;
 
 /**
- * What is wrong with how many seals are active. Vault Enterprise can have up to three, each of which opens the server:
- * then none may be taken out for the sake of this check. OpenBao has one.
+ * Checks the number of active seals. OpenBao allows one. Vault Enterprise allows up to three, each of which can unseal
+ * the server, so its users must not be told to remove one.
  */
 function checkMultiseal(
   { multiseal }: ServerConfig,
@@ -311,9 +311,9 @@ function checkMultiseal(
 }
 
 /**
- * What of a `quorate-kms` seal goes before `key_label` of its stanza, or narrows it: settings of single tokens, ids, and
- * variables. With these in place, another `key_label` changes nothing, or finds no key.
- * @param given what the plugin's environment says, as far as it is known.
+ * Lists the settings of a `quorate-kms` seal that override or narrow `key_label`: per-token settings, key IDs and
+ * environment variables. While any is set, changing `key_label` has no effect or matches no key.
+ * @param given the known settings from the plugin's environment.
  */
 export function listSettingsOverridingKeyLabel(
   { settings }: ParsedSealStanza,
@@ -327,7 +327,7 @@ export function listSettingsOverridingKeyLabel(
   ];
 }
 
-/** Variables that go before what the stanza of a `quorate-kms` seal says: most often left over from another seal. */
+/** Warns about variables that override a `quorate-kms` stanza. They are usually left over from another seal. */
 export function checkEnvironmentOverrides(
   { settings, place }: ParsedSealStanza,
   given: readonly SealSettingFromEnvVariable[],
@@ -343,7 +343,7 @@ export function checkEnvironmentOverrides(
     );
 }
 
-/** A common `key_label` that no token uses, since each has its own: a change of it would change nothing. */
+/** Warns about a shared `key_label` that every HSM token overrides, so that changing it has no effect. */
 function checkUnusedKeyLabel({ settings, place }: ParsedSealStanza): readonly Finding[] {
   const tokens = new Set([...settings.keys()].flatMap((key) => /^(token\d+)_/.exec(key)?.[1] ?? []));
   if (tokens.size === 0 || !settings.has('key_label')) return [];

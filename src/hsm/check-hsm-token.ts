@@ -27,17 +27,17 @@ import { testSealKey } from './key-self-test.ts';
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
 export interface HsmTokenCheckOptions extends HsmConnectionContext {
-  /** The user that the server runs as, where it was told. */
+  /** The user that the server runs as, if specified. */
   readonly user: VaultServerUnixUser | undefined;
 }
 
 const ROUNDS = 3;
 
 /**
- * Looks at one token of a seal as the server will need it: library, token, PIN, key, and a few round trips. The PIN is
- * tried once, and not at all on the last try; after a PIN that was refused the server must not be started.
- * @param own what there is to it where the seal is one that the server brings.
- * @returns what was found, in the order of the look.
+ * Checks one HSM token of a seal as the server will use it: library, token, PIN, key and a few round trips. The PIN is
+ * tried once, and never on the last attempt. The server must not be started after a rejected PIN.
+ * @param own the features of the seal, if it is built into the server.
+ * @returns the findings, in the order of the checks.
  */
 export async function checkHsmTokenForSeal(
   settings: HsmTokenSettings,
@@ -75,7 +75,7 @@ export async function checkHsmTokenForSeal(
     rethrowUnexpected(error);
     const { user } = tools;
     const as = user === undefined ? '' : `for ${user.name}: `;
-    // A library shows no tokens to somebody who may not open their files or devices, or does not start.
+    // Without access to the HSM tokens' files or devices, a library lists no tokens or fails to start.
     const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
     const rights = isHidden
       ? ` If the check passes as your own user, check that ${user.name} can access the HSM token's files and devices.`
@@ -118,7 +118,7 @@ async function checkPinSource(
   if (source.kind !== 'file') {
     const where =
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
-    // Such a server reads no file; of a PIN in its configuration the check of that has warned.
+    // A built-in seal cannot read a PIN file. The configuration check has already warned about a PIN in the stanza.
     if (own !== undefined) return source.kind === 'environment' ? [okFinding(PIN_CHECK, `read from ${where}`)] : [];
     return [
       warningFinding(
@@ -129,7 +129,7 @@ async function checkPinSource(
     ];
   }
   const file = await readFilePermissions(source.path);
-  // Whoever reads the PIN next says so where there is none.
+  // A missing credential is reported later, when the PIN is read.
   if (isSystemdCredential(source.path, env))
     return file === undefined ? [] : [okFinding(PIN_CHECK, `${source.path}, a systemd credential`)];
   if (file === undefined) {
@@ -189,7 +189,7 @@ async function checkSealKey(
   }
 }
 
-/** Of keys that quorate cannot try only that they are there, and fit by their attributes. */
+/** Checks only the existence and attributes of keys whose mechanism quorate cannot test. */
 async function checkUntestableKey(
   session: OutOfProcessPkcs11Session,
   key: EvaluatedHsmKey,

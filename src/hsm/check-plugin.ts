@@ -16,18 +16,18 @@ const ROUND_TRIP_CHECK = { code: 'round-trip', subject: 'round trip' };
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 const PLUGIN_LOG_CHECK = { code: 'plugin-log', subject: 'plugin log' };
 
-/** What a plugin is started with. */
+/** Options for starting a plugin. */
 interface PluginStart {
   /** See `buildPluginEnvironment`. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Whom it runs as, where whoever starts it is root. */
+  /** The user to run the plugin as, if quorate runs as root. */
   readonly user: VaultServerUnixUser | undefined;
 }
 
 const OTHERS_WRITE = 0o022;
 const PLUGIN_TIMEOUT_MS = 60_000;
 
-/** Looks at the plugin's folder and file as the server does before it starts it; nothing is started. */
+/** Checks the plugin's folder and file as the server does before a launch. Does not start the plugin. */
 export async function checkPluginFile(
   { plugin }: ConfiguredHsmSeal,
   folder: string | undefined,
@@ -92,17 +92,17 @@ export async function checkPluginFile(
     : [...findings, okFinding('plugin', `${path} has the configured SHA-256`)];
 }
 
-/** What a plugin is tried with. */
+/** Options for testing a plugin. */
 export interface PluginTestOptions {
-  /** Whether all tokens are there, which an encryption may need. */
+  /** Whether to test encryption, which may need all HSM tokens to be available. */
   readonly encrypts: boolean;
-  /** What the server has to decrypt at its next start, where that is known. */
+  /** The data that the server must decrypt at its next start, if known. */
   readonly stored: StoredSealData | undefined;
 }
 
 /**
- * Starts the plugin as the server does, and has it encrypt and decrypt. It logs in to the tokens: only for PINs that are
- * known to be right.
+ * Starts the plugin as the server does, and tests encryption and decryption. The plugin logs in to the HSM tokens, so
+ * call this only with PINs that are known to be correct.
  */
 export async function testKmsPlugin(
   { seal, plugin }: ConfiguredHsmSeal,
@@ -143,7 +143,7 @@ export async function testKmsPlugin(
       ...(process === undefined ? [] : logged(process)),
     ];
   } finally {
-    // One that is killed leaves its folder behind.
+    // Stop it gracefully: a killed plugin leaves its folder behind.
     await process?.stop();
   }
 }
@@ -158,10 +158,10 @@ async function testRoundTrip(plugin: KmsPluginClient, type: string): Promise<Fin
     : errorFinding(ROUND_TRIP_CHECK, 'the plugin could not decrypt its own ciphertext');
 }
 
-/** What a finding is about that says that the server needs a migration before this seal opens it. */
+/** The code of the finding that the server needs a seal migration before this seal can unseal it. */
 export const SEAL_MIGRATION_FINDING_CODE = 'migration';
 
-/** A good token with a good key may still be another one than what the server has stored was encrypted with. */
+/** Decrypts the server's stored keys. A working HSM token and key may still not be the ones that encrypted them. */
 async function testStoredKeys(
   plugin: KmsPluginClient,
   type: string,
@@ -173,7 +173,7 @@ async function testStoredKeys(
     return [
       warningFinding(
         SEAL_MIGRATION_FINDING_CODE,
-        `this server still uses ${under}: after a restart with this configuration, it stays sealed until it is migrated`,
+        `the server's storage is still encrypted by ${under}: after a restart with this configuration, the server stays sealed until the seal is migrated`,
         'quorate ceremony new migrate-seal',
       ),
     ];
@@ -201,8 +201,9 @@ function logged({ log }: KmsPluginClient): Finding[] {
 }
 
 /**
- * What the processes of the plugin `program` that run on this machine say of their seal; nothing where none runs. It is
- * what each server's plugin has seen since its start, by its title: no proof, but the only word from the server's side.
+ * Reports the seal health of each running instance of the plugin `program` on this machine. The process title shows
+ * what the plugin has observed since it started. That is not proof, but it is the only information from the server's
+ * side.
  */
 export function checkRunningPlugins(program: string): readonly Finding[] {
   const commandLines = listCommandLines();

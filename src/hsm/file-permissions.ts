@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 
-/** Of a file or folder: what decides who may use it. Access lists (setfacl) are not looked at. */
+/** The mode and ownership of a file or folder. ACLs (setfacl) are ignored. */
 export interface FilePermissions {
   readonly mode: number;
   readonly uid: number;
@@ -10,17 +10,17 @@ export interface FilePermissions {
 export interface VaultServerUnixUser {
   readonly name: string;
   readonly uid: number;
-  /** Its own group and the others. */
+  /** The primary and supplementary groups. */
   readonly gids: readonly number[];
 }
 
-/** Undefined for what is not there, or not to be seen. */
+/** Returns undefined if the path is missing or inaccessible. */
 export const readFilePermissions = (path: string): Promise<FilePermissions | undefined> =>
   stat(path).catch(() => undefined);
 
 const BITS = { read: 4, write: 2, execute: 1 } as const;
 
-/** Whether the user may do this with the file, by its mode alone. */
+/** Reports whether the file's mode grants the user this permission. */
 export function hasFilePermission(
   what: keyof typeof BITS,
   { mode, uid, gid }: FilePermissions,
@@ -31,7 +31,7 @@ export function hasFilePermission(
   return ((mode >> shift) & BITS[what]) !== 0;
 }
 
-/** Finds a user in the texts of /etc/passwd and /etc/group; undefined when there is none such. */
+/** Finds a user in the contents of /etc/passwd and /etc/group. Returns undefined if there is no such user. */
 export function findSystemUser(name: string, passwd: string, group: string): VaultServerUnixUser | undefined {
   const line = passwd.split('\n').find((one) => one.startsWith(`${name}:`));
   const [, , uid, gid] = line?.split(':') ?? [];

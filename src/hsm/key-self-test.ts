@@ -10,11 +10,11 @@ interface KeyTestOptions {
   readonly rounds: number;
   /** For RSA keys. */
   readonly oaepHash: OaepHash;
-  /** Whether the token has to encrypt with an RSA key, which most servers do without it. */
+  /** Whether RSA encryption must run on the HSM token. Most servers do it in software. */
   readonly encryptOnToken?: boolean;
 }
 
-/** Milliseconds in the library. */
+/** The time spent in the library, in milliseconds. */
 export interface LatencyStats {
   readonly median: number;
   readonly slowest: number;
@@ -25,19 +25,19 @@ interface KeyTestResult {
   readonly rounds: number;
   readonly encrypt: LatencyStats;
   readonly decrypt: LatencyStats;
-  /** What was changed, and was refused. */
+  /** The parts of the ciphertext whose modification was detected. */
   readonly refused: readonly string[];
 }
 
-/** As long as what a server has encrypted by its seal: the root key. */
+/** The size of the root key, which a server encrypts with its seal. */
 const PLAINTEXT_BYTES = 32;
 const AAD = new TextEncoder().encode('quorate hsm test');
 
 /**
- * Proves with several rounds that a key encrypts and decrypts, and that the token refuses what was tampered with.
- * Nothing on the token changes. Needs a session that is logged in.
- * @throws QuorateError `hsm-key-unfit`, `hsm-mechanism-missing`, `hsm-failed` when what came back is not what went in,
- *   or when a tampered text was decrypted, and as `toPkcs11Error`.
+ * Tests over several rounds that a key encrypts and decrypts, and that the HSM token rejects tampered ciphertexts.
+ * Changes nothing on the token. Requires a logged-in session.
+ * @throws QuorateError `hsm-key-unfit`, `hsm-mechanism-missing`, `hsm-failed` if a round trip changes the data or a
+ * tampered ciphertext is decrypted, and as `toPkcs11Error`.
  */
 export async function testSealKey(
   library: OutOfProcessPkcs11Library,
@@ -52,7 +52,7 @@ export async function testSealKey(
       hint: 'Create a suitable key with quorate hsm keygen.',
     });
   }
-  // Not by what the token lists: some list what they do not do, and some do more.
+  // Ignore the HSM token's mechanism list: some tokens support less than they list, and some more.
   const result =
     mechanism === 'aes-gcm'
       ? trial(library, gcmWork(session, key), options.rounds)
@@ -62,7 +62,7 @@ export async function testSealKey(
   return { mechanism: MECHANISM_NAMES[mechanism], ...(await result) };
 }
 
-/** Some tokens do RSA-OAEP with SHA-1 alone, and say no more than that something is not supported. */
+/** Adds a hint to try SHA-1. Some HSM tokens support RSA-OAEP only with SHA-1, and report only a generic error. */
 function withOtherHash(error: unknown, hash: OaepHash): unknown {
   if (!isQuorateError(error, 'hsm-mechanism-missing') || hash === 'sha1') return error;
   return new QuorateError(error.code, error.message, {
@@ -70,7 +70,7 @@ function withOtherHash(error: unknown, hash: OaepHash): unknown {
   });
 }
 
-/** How to encrypt and decrypt with a key, and which changes of an encrypted text the token must notice. */
+/** A key's encrypt and decrypt operations, and the ciphertext modifications that the HSM token must detect. */
 interface CipherUnderTest<Text> {
   readonly encrypt: (plaintext: Uint8Array) => Promise<Text>;
   readonly decrypt: (text: Text) => Promise<Uint8Array>;
@@ -128,7 +128,7 @@ async function trial<Text>(
     if (round < rounds) continue;
     const changed = Object.entries(tampered(text));
     for (const [what, one] of changed) await assertTamperingRejected(what, () => decrypt(one));
-    // Had the token only failed, it would not do this.
+    // Decrypt the original again, to rule out that the HSM token has simply stopped working.
     (await decrypt(text)).fill(0);
     refused = changed.map(([what]) => what);
   }
@@ -148,7 +148,9 @@ async function assertTamperingRejected(what: string, work: () => Promise<Uint8Ar
     if (isQuorateError(error) && ['hsm-decryption-failed', 'hsm-failed'].includes(error.code)) return;
     throw error;
   }
-  throw untrustworthy(`the token decrypted a message whose ${what} had been modified`);
+  throw untrustworthy(
+    `the HSM token failed to detect tampering: it decrypted a message whose ${what} had been modified`,
+  );
 }
 
 const untrustworthy = (what: string): QuorateError =>

@@ -20,33 +20,34 @@ interface KeyRequest {
   readonly type: 'aes' | 'rsa';
   readonly bits: number;
   readonly label: string;
-  /** Hexadecimal; random when left out. */
+  /** Hexadecimal. Default: random. */
   readonly id?: string;
 }
 
 const ID_BYTES = 8;
 const MAX_LABEL_BYTES = 64;
 
-/** The hashes for RSA-OAEP in the order in which they are tried; some tokens do SHA-1 alone. */
+/** The RSA-OAEP hashes, in the order they are tried. Some HSM tokens support only SHA-1. */
 const HASHES: readonly OaepHash[] = ['sha256', 'sha1'];
-/** What a trial ends in where the key is of no use on this token, however often it is tried. */
+/** Test errors which mean that the key is permanently unusable on this HSM token. */
 const UNUSABLE_KEY_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'hsm-mechanism-missing',
   'hsm-key-unfit',
   'hsm-decryption-failed',
 ]);
 
-/** A new key that has encrypted and decrypted. */
+/** A new key that has passed a round trip. */
 interface TestedKey {
   readonly key: EvaluatedHsmKey;
-  /** With which an RSA key did. */
+  /** The hash with which an RSA key passed. */
   readonly oaepHash: OaepHash | undefined;
 }
 
 /**
- * Makes a key that a seal can use on this token: one for a mechanism that it offers, and that it was seen to do. A key that
- * turns out to be of no use is destroyed again; one that could not be tried to the end stays.
- * @throws QuorateError `hsm-mechanism-missing`, mostly before a key is made, and as `generateSealKey` and `testSealKey`.
+ * Generates a seal key for a mechanism that the HSM token lists, and tests it. A key that proves unusable is destroyed;
+ * a key whose test could not be completed is kept.
+ * @throws QuorateError `hsm-mechanism-missing`, usually before a key is created, and as `generateSealKey` and
+ * `testSealKey`.
  */
 export async function generateAndTestSealKey(
   library: OutOfProcessPkcs11Library,
@@ -61,7 +62,7 @@ export async function generateAndTestSealKey(
     throw new QuorateError('hsm-mechanism-missing', `the token does not support ${wanted}, which the key needs`, {
       hint: other
         ? 'No key was created. The HSM token supports RSA-OAEP: use --type rsa.'
-        : 'No key was created. quorate hsm tokens --mechanisms lists what the HSM token supports; some support less in FIPS mode.',
+        : 'No key was created. Run quorate hsm tokens --mechanisms to list what the HSM token supports; some support less in FIPS mode.',
     });
   }
   const key = await generateSealKey(session, request);
@@ -80,10 +81,10 @@ export async function generateAndTestSealKey(
 }
 
 /**
- * Makes a key for a seal, reads its attributes back, and tries to read its value, which the token must refuse. A key that
- * can be read out, or ends with the session, is destroyed again. Needs a session with `write`, logged in.
- * @throws QuorateError `usage` (label), `hsm-key-exists` when label or id is taken (also where the reply of an earlier
- *   run was lost), `hsm-key-unfit` when the token made something else, and as `toPkcs11Error`.
+ * Generates a seal key, reads back its attributes, and checks that the HSM token refuses to reveal its value. A
+ * readable or session-only key is destroyed. Requires a logged-in session with `write`.
+ * @throws QuorateError `usage` (label), `hsm-key-exists` if the label or ID is taken (also by an earlier run whose
+ * response was lost), `hsm-key-unfit` if the key differs from the request, and as `toPkcs11Error`.
  */
 export async function generateSealKey(
   session: OutOfProcessPkcs11Session,
@@ -108,7 +109,10 @@ export async function generateSealKey(
   throw await destroyRejectedKey(session, halves, error);
 }
 
-/** Takes back what was made a moment ago, and nobody can have used. @returns the error that says so. */
+/**
+ * Destroys a key that was just generated and cannot be in use yet.
+ * @returns the error, extended with the outcome.
+ */
 async function destroyRejectedKey(
   session: OutOfProcessPkcs11Session,
   keys: readonly (Pkcs11KeyInfo | undefined)[],
@@ -126,11 +130,13 @@ async function assertLabelAndIdUnused(session: OutOfProcessPkcs11Session, label:
   if (taken === undefined) return;
   const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
   throw new QuorateError('hsm-key-exists', `the token already has ${what}`, {
-    hint: 'Choose another label or id: with duplicates, a server may use either key. quorate hsm inspect shows the existing key.',
+    hint: 'Choose another label or id: with duplicates, a server may use either key. Run quorate hsm inspect to see the existing key.',
   });
 }
 
-/** What the token made otherwise than ordered, where that matters; what it does counts, and not all that it says. */
+/**
+ * Describes how a generated key differs from the request in size or readability. Tests readability by trying a read.
+ */
 async function findGeneratedKeyProblem(
   session: OutOfProcessPkcs11Session,
   halves: readonly Pkcs11KeyInfo[],

@@ -5,7 +5,7 @@ import { LIBRARY_FOLDERS } from '../core/platform/system.ts';
 const inLibraryFolders = (...names: readonly string[]): string[] =>
   names.flatMap((name) => LIBRARY_FOLDERS.map((folder) => join(folder, name)));
 
-/** Where the installers of HSM clients put their PKCS#11 library, by the vendors' documentation. */
+/** The paths at which HSM clients install their PKCS#11 library, according to the vendors' documentation. */
 const VENDOR_LIBRARY_PATHS: readonly (readonly [string, readonly string[]])[] = [
   ['Thales Luna', ['/usr/safenet/lunaclient/lib/libCryptoki2_64.so']],
   ['Thales ProtectServer', ['/opt/safenet/protecttoolkit5/ptk/lib/libcryptoki.so']],
@@ -38,7 +38,7 @@ interface FoundLibrary {
   readonly path: string;
 }
 
-/** The libraries that are in their vendors' usual places. One that has several paths is listed by the first. */
+/** Finds the libraries at their vendors' usual paths. A library with several paths is listed under the first. */
 export function findInstalledPkcs11Libraries(): readonly FoundLibrary[] {
   const byFile = new Map<string, FoundLibrary>();
   for (const [vendor, paths] of VENDOR_LIBRARY_PATHS) {

@@ -5,9 +5,9 @@ import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { Secret } from '../core/secret.ts';
 
 /**
- * Whether a PIN may be tried, by the token's own flags; to be asked before a person types one.
- * A flag that would only keep a right PIN from being tried is not believed: the token itself knows better.
- * @returns a warning for people; undefined when all is well.
+ * Checks the HSM token's flags to decide whether a PIN may be tried. Call it before prompting for one. Ignores flags
+ * that would only stop a correct PIN from being tried, and leaves that decision to the token.
+ * @returns a warning for the user, if any.
  * @throws QuorateError `pin-locked`, `pin-last-try` unless `lastTry`, `hsm-token-uninitialised`.
  */
 export function checkPinLockout(
@@ -38,10 +38,11 @@ export function checkPinLockout(
 }
 
 /**
- * Logs in, once: a PIN that may be wrong is never tried again, and the error says how near the lock is by then.
- * @param pin empty where it is typed at the device, or where the token is open already. One that wants no login, and has
- *   no PIN, may refuse any: then its keys are there without.
- * @throws QuorateError as `checkPinLockout` and `Session.login`.
+ * Logs in with a single attempt: a PIN that may be wrong is never retried, and the error says how close the token is to
+ * lockout.
+ * @param pin empty if it is entered on the device, or if the HSM token needs none. A token that requires no login and
+ * has no PIN may reject any login; its keys are then used without one.
+ * @throws QuorateError as `checkPinLockout` and `Pkcs11Session.login`.
  */
 export async function logInToHsmOnce(
   library: OutOfProcessPkcs11Library,

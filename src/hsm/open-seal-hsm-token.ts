@@ -10,10 +10,10 @@ import type { HsmToken } from './pkcs11/token.ts';
 import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 
-/** How the tokens of a server's seal are reached: as the server, or its plugin, reaches them. */
+/** The means to reach a seal's HSM tokens in the same way as the server or its plugin. */
 export interface HsmConnectionContext {
   readonly open: Pkcs11LibraryOpener;
-  /** What the library and the PIN's source meet there. */
+  /** The environment for the library and the PIN source. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
@@ -22,7 +22,10 @@ export const findConfiguredHsmToken = (
   { label, slot, serial }: HsmTokenSettings,
 ): Promise<HsmToken> => library.findToken(omitUndefined({ label, slot, serial }));
 
-/** The PIN as the server reads it; the caller wipes it. @throws QuorateError as `readPinFromOptions`. */
+/**
+ * Reads the PIN as the server does. The caller wipes it.
+ * @throws QuorateError as `readPin`.
+ */
 export function readConfiguredHsmPin({ pin: source }: HsmTokenSettings, { env }: HsmConnectionContext): Secret {
   try {
     return readPin(source, env);

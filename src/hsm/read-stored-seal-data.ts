@@ -2,9 +2,9 @@ import { QuorateError } from '../core/errors.ts';
 import { readRaftStorage } from '../vault/raft/bolt-storage.ts';
 import { type BlobInfo, decodeBlobInfo } from './kms/protobuf-messages.ts';
 
-/** What a server has on its disk that only its seal opens. */
+/** The seal-encrypted data in a server's storage. */
 export interface StoredSealData {
-  /** The type of the seal that it was put under: `shamir`, `quorate-kms`, `pkcs11`. */
+  /** The type of the seal that encrypted it: `shamir`, `quorate-kms`, `pkcs11`. */
   readonly type: string;
   /** The root key and the recovery key, encrypted. */
   readonly blobs: readonly BlobInfo[];
@@ -14,9 +14,9 @@ const CONFIG = 'core/seal-config';
 const KEYS = ['core/hsm/barrier-unseal-keys', 'core/recovery-key'];
 
 /**
- * Reads it from the Raft storage of an OpenBao server, which may be running.
- * @returns undefined where nothing is stored yet.
- * @throws QuorateError as `readRaftStorage`, and `file-invalid` when what is there is not understood.
+ * Reads the seal data from the Raft storage of an OpenBao server, which may be running.
+ * @returns undefined if nothing is stored yet.
+ * @throws QuorateError as `readRaftStorage`, and `file-invalid` if the data cannot be parsed.
  */
 export async function readSealDataFromStorage(folder: string): Promise<StoredSealData | undefined> {
   const stored = await readRaftStorage(folder, [CONFIG, ...KEYS]);
@@ -24,11 +24,11 @@ export async function readSealDataFromStorage(folder: string): Promise<StoredSea
   if (config === undefined) return undefined;
   try {
     const { type = 'shamir' } = JSON.parse(Buffer.from(config).toString()) as { readonly type?: string };
-    // Other seals' are none that this could read, or need to.
+    // Blobs of other seals are neither readable nor needed here.
     if (type !== 'quorate-kms') return { type, blobs: [] };
     return { type, blobs: KEYS.flatMap((key) => stored.get(key) ?? []).map(decodeBlobInfo) };
   } catch {
-    // Whatever it was might quote what is stored.
+    // The original error might quote the stored data.
     throw new QuorateError('file-invalid', "cannot parse the seal configuration in the server's storage");
   }
 }

@@ -12,22 +12,22 @@ import {
 } from './open-seal-hsm-token.ts';
 import { testSealKey } from './key-self-test.ts';
 
-/** A token with the key that its seal uses, and the one that it will use. */
+/** An HSM token with the seal's current key and its next key. */
 export interface PreparedKeyRotation {
   readonly token: string;
   readonly old: EvaluatedHsmKey;
   readonly made: EvaluatedHsmKey;
-  /** Whether an earlier run had made it. */
+  /** Whether an earlier run had already created the next key. */
   readonly wasThere: boolean;
 }
 
 const ROUNDS = 3;
 
 /**
- * Makes the next key of a seal on one of its tokens, of the same kind as the one in use, and tries it. The old key is not
- * touched. Where a fit key of that label and kind is there already, it is tried and taken: the run before was cut short.
- * @throws QuorateError `hsm-key-exists` when the label is that of another kind of key, `usage` when it is the old one's,
- *   and as `logInToHsmOnce`, `findHsmKey`, `generateAndTestSealKey` and `testSealKey`.
+ * Creates and tests a seal's next key on one HSM token, with the same type as the current key, which is left untouched.
+ * A suitable key with that label and type, left by an interrupted run, is tested and reused.
+ * @throws QuorateError `hsm-key-exists` if a key of another type has the label, `usage` if the current key has it, and
+ * as `logInToHsmOnce`, `findHsmKey`, `generateAndTestSealKey` and `testSealKey`.
  */
 export async function prepareNextSealKey(
   settings: HsmTokenSettings,
@@ -67,16 +67,16 @@ export async function prepareNextSealKey(
   }
 }
 
-/** What is under a name of the configuration now. */
+/** The HSM token and key to which a configured name currently refers. */
 export interface CurrentSealKey {
   readonly serial: string;
-  /** The id of the configured key; undefined where the token's PIN is not to be had here. */
+  /** The ID of the configured key; undefined if the HSM token's PIN is not available here. */
   readonly id: string | undefined;
 }
 
 /**
- * The keys that a seal's configuration names, as they are on the tokens now, by the names of the tokens. Tokens that are
- * not to be seen, for whatever reason, are left out.
+ * Reads the seal's configured keys from the HSM tokens, indexed by token name. Omits tokens that are unavailable for
+ * any reason.
  * @throws QuorateError as `logInToHsmOnce` and `findHsmKey`.
  */
 export async function readCurrentSealKeys(
@@ -130,9 +130,9 @@ function tryReadSealPin(settings: HsmTokenSettings, tools: HsmConnectionContext)
 }
 
 /**
- * Whether a key that a blob needs is the one that the seal's configuration names for its token. Another token may bear
- * the name of one that was replaced, and another key the label of one that was renamed.
- * @param present as `readCurrentSealKeys`; what is not in it is known by its name alone, or by the configuration.
+ * Reports whether a key that a blob needs is the configured key of its HSM token. Names are not enough: a replacement
+ * token may reuse a name, and another key the label of a renamed one.
+ * @param present from `readCurrentSealKeys`. Tokens missing from it are compared only with the configuration.
  */
 export function isConfiguredSealKey(
   needed: SnapshotSealKey,
@@ -151,7 +151,7 @@ export function isConfiguredSealKey(
   });
 }
 
-/** A key on a token that something stored by a server cannot be decrypted without. */
+/** An HSM key that was used to encrypt a blob in a snapshot. */
 export interface SnapshotSealKey {
   readonly token: string;
   readonly serial: string;
@@ -161,14 +161,14 @@ export interface SnapshotSealKey {
   readonly id: string;
 }
 
-/** What quorate-kms writes beside the data that it encrypts (docs/format-kms.md): plain JSON. */
+/** The start of the plain JSON that quorate-kms stores beside the encrypted data (docs/format-kms.md). */
 const START = Buffer.from('{"format":"quorate-kms/');
 /** Longer than any list of 16 tokens. */
 const MAX_SHARE_LIST_BYTES = 64 << 10;
 
 /**
- * The keys that the blobs of quorate-kms in the storage of a snapshot were encrypted with, one list a blob. The checksums
- * beside the storage are encrypted too, but with the tokens that were there when the snapshot was taken.
+ * Lists the HSM keys of each quorate-kms blob in a snapshot's storage. Ignores the snapshot's checksums, which are
+ * encrypted too, but with the tokens that were available when the snapshot was taken.
  */
 export async function findSnapshotSealKeys(
   snapshot: AsyncIterable<SnapshotFileChunk>,
@@ -199,7 +199,7 @@ export async function findSnapshotSealKeys(
   return blobs;
 }
 
-/** Where the object that the bytes begin with ends; undefined when it is not all there. */
+/** Returns the end offset of the JSON object at the start of `bytes`, or undefined if it is incomplete. */
 function findJsonObjectEnd(bytes: Uint8Array): number | undefined {
   let depth = 0;
   let quoted = false;

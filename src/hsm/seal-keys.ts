@@ -3,43 +3,46 @@ import { type Pkcs11KeyFlag, type Pkcs11KeyInfo, buildKeyQuery } from './pkcs11/
 import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { SealMechanism } from './kms/envelope.ts';
 
-/** Which key is meant; both must fit where both are given, and with neither the token must have only one. */
+/** Selects a key. Every given field must match; an empty selector requires that the HSM token has only one key. */
 export interface HsmKeySelector {
   readonly label?: string;
   /** Hexadecimal, lower case, without 0x. */
   readonly id?: string;
 }
 
-/** `key "seal" (id 01)`, for messages. */
+/** Formats a selector for messages: `key "seal" (id 01)`. */
 function describeKeyChoice({ label, id }: HsmKeySelector): string {
   const parts = [...(label === undefined ? [] : [`"${label}"`]), ...(id === undefined ? [] : [`(id ${id})`])];
   return parts.length === 0 ? 'key' : `key ${parts.join(' ')}`;
 }
 
-/** A CKA_ID as people write it, `01af` or `0x01AF`. @throws QuorateError `usage`. */
+/**
+ * Parses a CKA_ID such as `01af` or `0x01AF`.
+ * @throws QuorateError `usage`.
+ */
 export function parseKeyId(text: string): string {
   const digits = text.replace(/^0x/i, '').toLowerCase();
   if (/^(?:[0-9a-f]{2}){1,64}$/.test(digits)) return digits;
   throw new QuorateError('usage', 'a key id must be hexadecimal, with two digits per byte, such as 01af');
 }
 
-/** How many keys a message names. */
+/** The maximum number of keys that a message lists. */
 const MAX_LISTED_KEYS = 12;
 
-/** Every key that the session sees, judged. One question after the other: a shared partition can hold thousands. */
+/** Evaluates every key that the session sees. Reads one key per call, because a shared partition can hold thousands. */
 export async function listHsmKeys(session: OutOfProcessPkcs11Session): Promise<EvaluatedHsmKey[]> {
   const keys: Pkcs11KeyInfo[] = [];
   for (const handle of await session.findHandles()) keys.push(await session.describeKey({ handle }));
   return probeAndEvaluateKeys(session, keys);
 }
 
-/** The keys that fit, judged. No other key of the token is read. */
+/** Evaluates the matching keys, without reading unrelated ones. */
 export async function findMatchingHsmKeys(
   session: OutOfProcessPkcs11Session,
   choice: HsmKeySelector,
 ): Promise<EvaluatedHsmKey[]> {
   const found = await session.findKeys(buildKeyQuery(choice));
-  // The other half of a pair may bear another label; only the id joins them.
+  // The other key of a pair may have a different label; only the ID links them.
   const halves = found.filter((key) => key.class !== 'secret' && key.id.length > 0);
   const known = new Set(found.map(({ handle }) => bytesToHex(handle)));
   for (const half of choice.id === undefined ? halves : []) {
@@ -54,8 +57,8 @@ export async function findMatchingHsmKeys(
 }
 
 /**
- * The one key that is meant.
- * @throws QuorateError `hsm-key-missing`, naming what is there, or `hsm-key-ambiguous`.
+ * Finds the only key that matches the selector.
+ * @throws QuorateError `hsm-key-missing`, listing the available keys, or `hsm-key-ambiguous`.
  */
 export async function findHsmKey(session: OutOfProcessPkcs11Session, choice: HsmKeySelector): Promise<EvaluatedHsmKey> {
   const fitting =
@@ -80,7 +83,7 @@ export async function findHsmKey(session: OutOfProcessPkcs11Session, choice: Hsm
 async function describeAvailableKeys(session: OutOfProcessPkcs11Session): Promise<string> {
   const handles = await session.findHandles();
   const names = new Set<string>();
-  // Both halves of a pair bear one name.
+  // Both keys of a pair have the same name.
   for (const handle of handles.slice(0, 2 * MAX_LISTED_KEYS)) {
     const { label, id } = await session.describeKey({ handle });
     names.add(label === '' ? `(id ${bytesToHex(id)})` : `"${label}"`);
@@ -94,7 +97,7 @@ async function describeAvailableKeys(session: OutOfProcessPkcs11Session): Promis
   return `Available keys: ${shown.join(', ')}${more}.`;
 }
 
-/** Whether a value is protected is seen by asking for it, where the token does not call it sensitive. */
+/** Evaluates keys. For keys that are not marked sensitive, tries to read the value to see whether it is protected. */
 async function probeAndEvaluateKeys(
   session: OutOfProcessPkcs11Session,
   keys: readonly Pkcs11KeyInfo[],
@@ -107,25 +110,25 @@ async function probeAndEvaluateKeys(
   return evaluateHsmKeys(keys, kept);
 }
 
-/** What is wrong with a key: `unfit` keys must not seal anything, the rest should be known. */
+/** A problem with a key. An `unfit` key must not be used for a seal; warnings are informational. */
 interface KeyProblem {
   readonly severity: 'unfit' | 'warning';
   readonly text: string;
-  /** Set where the warning concerns the key's past: copies of it may exist. */
+  /** Set if the warning is that the key may have been exposed earlier, so that copies may exist. */
   readonly isAboutHistory?: true;
 }
 
-/** A key of a token, or both halves of an RSA pair, and what to think of it. */
+/** A key or RSA pair on an HSM token, with its evaluation. */
 export interface EvaluatedHsmKey {
   readonly label: string;
   /** CKA_ID, hexadecimal. */
   readonly id: string;
   /** `AES-256`, `RSA-3072`, ... */
   readonly type: string;
-  /** The secret key, the private one of a pair, or a public key whose private one is missing. */
+  /** The secret key, the private key of a pair, or a public key whose private key is missing. */
   readonly key: Pkcs11KeyInfo;
   readonly publicKey: Pkcs11KeyInfo | undefined;
-  /** What it can be used for under a seal; nothing while it is unfit. */
+  /** The seal mechanisms that the key supports; empty if it is unfit. */
   readonly mechanisms: readonly SealMechanism[];
   readonly faults: readonly KeyProblem[];
 }
@@ -137,13 +140,13 @@ const RECOMMENDED_AES_BITS = 256;
 
 const NO_KEYS: ReadonlySet<Pkcs11KeyInfo> = new Set();
 
-/** What a seal's mechanisms are called in the list of a token. */
+/** The names of the seal mechanisms in an HSM token's mechanism list. */
 export const MECHANISM_NAMES: Readonly<Record<SealMechanism, string>> = {
   'aes-gcm': 'CKM_AES_GCM',
   'rsa-oaep': 'CKM_RSA_PKCS_OAEP',
 };
 
-/** A key as it can be used on a token that offers these mechanisms. */
+/** Restricts a key's mechanisms to those that its HSM token offers. */
 export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: ReadonlySet<string>): EvaluatedHsmKey {
   const lacking = key.mechanisms.map((one) => MECHANISM_NAMES[one]).filter((name) => !offered.has(name));
   if (lacking.length === 0) return key;
@@ -151,14 +154,17 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: Rea
   return { ...key, mechanisms: key.mechanisms.filter((one) => offered.has(MECHANISM_NAMES[one])), faults };
 }
 
-/** A key that was made this moment: what the token says of its past, which some never tell right, means nothing. */
+/**
+ * Drops the warnings about earlier exposure from a newly generated key. Some HSM tokens always misreport those
+ * attributes.
+ */
 export function omitKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 
 /**
- * Joins RSA pairs by id and length, or by label where they have no id, and judges every key. Sorted by label, then id.
- * @param kept keys whose value the token was seen to refuse, whatever it says of them.
+ * Pairs RSA keys by ID and size, or by label if they have no ID, and evaluates every key. Sorts by label, then ID.
+ * @param kept keys whose value the HSM token refused to reveal, whatever their attributes say.
  */
 export function evaluateHsmKeys(
   keys: readonly Pkcs11KeyInfo[],
@@ -240,7 +246,7 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
       faults.push(keyWarning(`the key has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
     if (flags.decrypt !== true) faults.push(unfit('the key is not allowed to decrypt'));
-    // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
+    // quorate-kms derives the public key from the private key's attributes; OpenBao's own plugins need the object.
     if (publicKey === undefined)
       faults.push(
         keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"),
@@ -265,7 +271,7 @@ function told(value: boolean | undefined, words: string, attribute: string): str
   return value === undefined ? `the HSM token does not report whether the key is ${attribute}` : words;
 }
 
-/** `0a1b`, for CKA_ID. */
+/** Formats bytes, such as a CKA_ID, as hexadecimal: `0a1b`. */
 export function bytesToHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }

@@ -1,23 +1,23 @@
 import { QuorateError } from '../core/errors.ts';
 import type { SealMechanism } from './kms/envelope.ts';
 
-/** The servers whose seal stanzas differ. `openbao` is 2.7 and later, which takes PKCS#11 by a plugin only. */
+/** The servers whose seal stanzas differ. `openbao` is 2.7 and later, which supports PKCS#11 only through a plugin. */
 export const SERVER_VARIANTS = ['openbao', 'openbao-2.6', 'vault'] as const;
 export type ServerVariant = (typeof SERVER_VARIANTS)[number];
 
-/** Where the server finds a PIN; `environment` is what remains for servers that know no files. */
+/** The server's PIN source. Servers that cannot read a PIN file use `environment`. */
 export type HsmPinLocation =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'credential'; readonly name: string }
   | { readonly kind: 'environment' }
-  /** In the configuration itself, in clear. */
+  /** In the configuration itself, in plaintext. */
   | { readonly kind: 'stanza'; readonly pin: string };
 
 export interface HsmTokenInSealStanza {
   readonly lib: string;
   readonly label: string;
   readonly serial?: string;
-  /** For a server that knows no serials, where tokens may have the same label. */
+  /** Distinguishes HSM tokens with the same label, for servers that cannot select by serial. */
   readonly slot?: bigint;
   readonly keyLabel: string;
   /** Hexadecimal. */
@@ -29,7 +29,7 @@ export interface HsmTokenInSealStanza {
 
 export interface SealStanzaSpec {
   readonly server: ServerVariant;
-  /** One, or with quorate-kms several, of which `threshold` decrypt. */
+  /** One HSM token or, with quorate-kms, several, of which `threshold` can decrypt. */
   readonly tokens: readonly HsmTokenInSealStanza[];
   readonly threshold: number;
 }
@@ -37,13 +37,13 @@ export interface SealStanzaSpec {
 const MECHANISMS = { 'aes-gcm': '0x1087', 'rsa-oaep': '0x0009' } as const;
 
 /**
- * The lines of a `seal` stanza. With OpenBao from 2.7 on it is that of quorate-kms (its keys: src/hsm/kms/configuration.ts),
- * before that, and in Vault Enterprise, the server's own `pkcs11`.
- * @throws QuorateError `usage` for what the server cannot have: several tokens, or a PIN file, but with quorate-kms.
+ * Renders a `seal` stanza: quorate-kms for OpenBao 2.7 and later (settings: src/hsm/kms/configuration.ts), and the
+ * built-in `pkcs11` for earlier versions and Vault Enterprise.
+ * @throws QuorateError `usage` for several HSM tokens or a PIN file, unless the seal is quorate-kms.
  */
 export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec): string[] {
   const [first] = tokens;
-  if (first === undefined) throw new QuorateError('bug', 'the seal has no HSM token');
+  if (first === undefined) throw new QuorateError('bug', 'a seal stanza was requested for an empty list of HSM tokens');
   if (server !== 'openbao') {
     if (tokens.length > 1) {
       throw new QuorateError('usage', 'a seal with several HSM tokens needs OpenBao 2.7 or later, with quorate-kms');
@@ -53,7 +53,7 @@ export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec):
   if (tokens.length === 1) return stanza('quorate-kms', pluginSettings(first, ''));
   const numbered = tokens.flatMap((token, index) => {
     const isLone = tokens.every((one) => one === token || one.label !== token.label);
-    // Two of one name would be one to the plugin: then the serial is the name.
+    // The plugin names HSM tokens by label, so tokens that share one are identified by serial instead.
     return pluginSettings(isLone ? token : { ...token, label: '' }, `token${index + 1}_`);
   });
   return stanza('quorate-kms', [['threshold', threshold.toString()], ...numbered]);
@@ -108,7 +108,7 @@ function stanza(name: string, settings: readonly Setting[]): string[] {
   return [`seal "${name}" {`, ...settings.map(([key, value]) => `  ${key.padEnd(width)} = ${quoted(key, value)}`), '}'];
 }
 
-/** A string of HCL. `$` and `{` together would be read as an interpolation. */
+/** Quotes an HCL string. Rejects `${`, which would be read as an interpolation. */
 function quoted(key: string, value: string): string {
   if (/[\p{C}]|\$\{/u.test(value)) {
     throw new QuorateError(

@@ -7,9 +7,9 @@ import type { ServerVariant } from './seal-stanza.ts';
 /** A `plugin "kms" "NAME"` stanza. */
 export interface PluginStanza {
   readonly name: string;
-  /** Of a plugin that was put into the folder by hand. */
+  /** The file name of a manually installed plugin. */
   readonly command: string | undefined;
-  /** Of one that the server downloads itself. */
+  /** The OCI image of a plugin that the server downloads. */
   readonly image: string | undefined;
   readonly sha256: string | undefined;
   readonly args: readonly string[];
@@ -17,13 +17,13 @@ export interface PluginStanza {
   readonly place: string;
 }
 
-/** A `seal "TYPE"` stanza, its own settings as the server hands them to a plugin: text. */
+/** A `seal "TYPE"` stanza. Its settings are strings, as the server passes them to a plugin. */
 export interface ParsedSealStanza {
   readonly type: string;
   readonly settings: ReadonlyMap<string, string>;
   /** Keys whose value is a block or a list, which a seal cannot have. */
   readonly nested: readonly string[];
-  /** Keys that stand twice. */
+  /** Keys that are set twice. */
   readonly twice: readonly string[];
   readonly disabled: boolean;
   readonly place: string;
@@ -33,19 +33,19 @@ export interface ServerConfig {
   /** Whether Vault Enterprise may have several active seals at once. */
   readonly multiseal: boolean;
   readonly pluginDirectory: string | undefined;
-  /** Whether it has a `storage` stanza, or its older name `backend`: no server starts without one. */
+  /** Whether there is a `storage` stanza, or its older form `backend`. No server starts without one. */
   readonly hasStorage: boolean;
-  /** Where a server with Raft storage keeps that. */
+  /** The folder of the Raft storage, if the server uses it. */
   readonly raftFolder: string | undefined;
   readonly plugins: readonly PluginStanza[];
   readonly seals: readonly ParsedSealStanza[];
 }
 
-/** What the server takes out of a seal's stanza itself (KMS plugins of OpenBao 2.7.2 never see these). */
+/** The seal settings that the server consumes itself (KMS plugins of OpenBao 2.7.2 never see these). */
 const SERVERS_OWN = /^(?:purpose|disabled|health_check_.*)$/;
 
 /**
- * The seal and plugin stanzas of a server's configuration, which may lie in several files, as with `-config=FOLDER`.
+ * Parses the seal and plugin stanzas of a server's configuration, which may span several files (`-config=FOLDER`).
  * @throws QuorateError `document-invalid`.
  */
 export function parseServerConfig(files: readonly { readonly name: string; readonly text: string }[]): ServerConfig {
@@ -88,8 +88,8 @@ export function parseServerConfig(files: readonly { readonly name: string; reado
 }
 
 /**
- * What a plugin finds in its environment: the server's, which goes before that of its stanza (OpenBao 2.7.2).
- * @param known the server's, as far as it is known.
+ * Builds a plugin's environment. The server's variables override the stanza's `env` (OpenBao 2.7.2).
+ * @param known the known part of the server's environment.
  */
 export function buildPluginEnvironment(
   plugin: PluginStanza | undefined,
@@ -127,7 +127,7 @@ function readStanzaSettings(
   return { settings, nested, twice, disabled };
 }
 
-/** A truth value as a server reads it (strconv.ParseBool of Go for text; of numbers 0 alone is false). */
+/** Parses a boolean as the server does: strings as in Go's strconv.ParseBool, and every number but 0 as true. */
 function parseHclBoolean(value: HclValue, what: string): boolean {
   if (typeof value === 'boolean') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return Number(value) !== 0;
@@ -152,49 +152,46 @@ function listOf(body: HclObject, key: string): readonly string[] {
   return Array.isArray(value) ? (value as readonly HclValue[]).map(String) : [];
 }
 
-/*
- * The PKCS#11 seals that servers bring themselves, OpenBao's up to 2.6 and that of Vault Enterprise, by their
- * documentation.
- */
+/* The built-in PKCS#11 seals of OpenBao (up to 2.6) and Vault Enterprise, according to their documentation. */
 
 export const PKCS11_SEAL_SETTINGS = [
   ...['lib', 'slot', 'token_label', 'pin', 'key_label', 'default_key_label', 'key_id', 'mechanism', 'rsa_oaep_hash'],
   ...['hmac_key_label', 'default_hmac_key_label', 'hmac_key_id', 'hmac_mechanism', 'generate_key', 'force_rw_session'],
   ...['max_parallel', 'rsa_encrypt_local'],
-  // OpenBao from 2.4 on, and its own plugin for 2.6 and later.
+  // OpenBao 2.4 and later, and its own plugin for 2.6 and later.
   ...['disable_software_encryption', 'serial'],
 ];
 
-/** What Vault Enterprise from 1.16 on takes in every stanza of several seals. */
+/** The settings that Vault Enterprise 1.16 and later accepts in each stanza when there are several seals. */
 export const MULTISEAL_SETTINGS = ['name', 'priority'];
 
-/** What they have in common with quorate-kms. */
+/** The settings that built-in seals share with quorate-kms. */
 const SHARED_KEYS = [
   ...['lib', 'slot', 'token_label', 'serial', 'pin', 'key_label', 'key_id', 'mechanism', 'rsa_oaep_hash'],
   'disable_software_encryption',
 ];
 
-/** Mechanisms of theirs that quorate-kms has not. */
+/** The mechanisms of built-in seals that quorate-kms does not support. */
 const UNTESTABLE_MECHANISMS: Readonly<Record<number, { readonly name: string; readonly takesHmac: boolean }>> = {
   0x0001: { name: 'CKM_RSA_PKCS', takesHmac: false },
   0x1082: { name: 'CKM_AES_CBC', takesHmac: true },
   0x1085: { name: 'CKM_AES_CBC_PAD', takesHmac: true },
 };
 
-/** What such a seal has beyond quorate-kms. */
+/** The features of a built-in seal that quorate-kms lacks. */
 export interface BuiltInSealFeatures {
-  /** The name of a mechanism that quorate has no trial for. */
+  /** The name of the seal's mechanism, if quorate cannot test it. */
   readonly untried: string | undefined;
-  /** The second key, for an HMAC, where the mechanism takes one; without label and id when the stanza names none. */
+  /** The HMAC key, if the mechanism needs one. Empty if the stanza names none. */
   readonly hmacKey: HsmKeySelector | undefined;
-  /** Whether the server creates keys that are missing when it is initialised, as Vault Enterprise can. */
+  /** Whether the server creates missing keys when it is initialised, as Vault Enterprise can. */
   readonly generates: boolean;
 }
 
-/** The beginning of the variables by which the server, or its plugin, takes the settings of a seal. */
+/** Returns the prefix of the variables from which the server or its plugin reads seal settings. */
 export const getHsmVariablePrefix = (server: ServerVariant): string => (server === 'vault' ? 'VAULT_HSM_' : 'BAO_HSM_');
 
-/** The variable that gives a setting of a seal. With several seals, those of Vault end in the seal's name. */
+/** Returns the variable for a seal setting. With several seals, Vault's variables end in the seal's name. */
 export function getHsmVariableName(
   key: string,
   { settings }: Pick<ParsedSealStanza, 'settings'>,
@@ -204,7 +201,7 @@ export function getHsmVariableName(
   return `${getHsmVariablePrefix(server)}${key.toUpperCase()}${name === undefined ? '' : `_${name}`}`;
 }
 
-/** The configuration with what the server's environment says of such seals, which goes before their stanzas. */
+/** Applies the server's environment variables to the `pkcs11` seals, overriding their stanzas. */
 export function applySealEnvironment(
   config: ServerConfig,
   server: ServerVariant,
@@ -236,7 +233,7 @@ export function readBuiltInSealFeatures({ settings }: ParsedSealStanza, server: 
   };
 }
 
-/** The settings as quorate-kms would have them, so that the same code reads them. */
+/** Converts a built-in seal's settings to those of quorate-kms, so that the same code can parse them. */
 export function toQuorateKmsSettings(seal: ParsedSealStanza, server: ServerVariant): ReadonlyMap<string, string> {
   const { untried } = readBuiltInSealFeatures(seal, server);
   const shared = new Map(

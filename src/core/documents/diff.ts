@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { areSameNetworks } from '../cidr.ts';
 
-/** Beyond this a diff is all lines of the old text and all of the new one. */
+/** Above this table size, the diff lists every old line as removed and every new line as added. */
 const MAX_DIFF_CELLS = 250_000;
 
 /**
- * The lines that differ, each after `- ` or `+ `, in their order: what a reviewer has to read of a policy.
- * Lines that both have are left out. A longest common subsequence, so that a moved line shows twice.
+ * Returns the changed lines in order, prefixed with `- ` or `+ `, for the review of a policy. Uses the longest common
+ * subsequence, so a moved line appears twice.
  */
 export function diffLines(before: string, after: string): readonly string[] {
   const old = linesOf(before);
@@ -47,8 +47,8 @@ const removed = (line: string): string => `- ${line}`;
 const added = (line: string): string => `+ ${line}`;
 
 /**
- * Whether the server has what was written, in its own form: durations become seconds, text lists become arrays, a
- * list of policies is sorted, and what was not written may have been filled in.
+ * Reports whether the value read from the server matches the value written, allowing for normalisation: durations
+ * become seconds, comma-separated lists become arrays, policy lists are sorted, and defaults may be filled in.
  */
 export function writtenValueMatchesVault(written: unknown, read: unknown): boolean {
   if (isDeepStrictEqual(written, read)) return true;
@@ -58,7 +58,7 @@ export function writtenValueMatchesVault(written: unknown, read: unknown): boole
     );
   if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(asSet(written), asSet(read));
   if (typeof written === 'string' && typeof read === 'number') return seconds(written) === read;
-  // As Go writes a duration: `72h0m0s`.
+  // Go's duration format: `72h0m0s`.
   if (typeof read === 'string' && /^(?:(?:\d+h)?\d+m)?\d+s$/.test(read) && isPlain(written)) {
     return seconds(String(written)) === seconds(read);
   }
@@ -67,8 +67,9 @@ export function writtenValueMatchesVault(written: unknown, read: unknown): boole
 }
 
 /**
- * `writtenValueMatchesVault` for one field of an object, where it is known what else servers make of it (OpenBao 2.7.2, Vault 1.14.0).
- * @param fields all that was read.
+ * Like `writtenValueMatchesVault`, but also allows for known field-specific normalisation (OpenBao 2.7.2, Vault
+ * 1.14.0).
+ * @param fields the whole object read from the server.
  */
 export function writtenFieldMatchesVault(
   key: string,
@@ -79,14 +80,14 @@ export function writtenFieldMatchesVault(
   if (key.endsWith('_bound_cidrs')) return areSameNetworks(asSet(written), asSet(read));
   if (LOWERCASED_FIELDS.has(key))
     return writtenValueMatchesVault(members(written, toLowerCase), members(read, toLowerCase));
-  // A rate limit's, where it is that of a mount.
+  // A rate limit quota's path, which may differ by a trailing slash if it names a mount.
   if (key === 'path') return writtenValueMatchesVault(members(written, withoutSlash), members(read, withoutSlash));
   const version = key === 'type' ? /^kv-v([12])$/.exec(String(written))?.[1] : undefined;
   if (version !== undefined) return read === 'kv' && writtenValueMatchesVault({ version }, fields['options']);
   return writtenValueMatchesVault(written, read);
 }
 
-/** Lists of a token role. */
+/** Token role lists that the server converts to lower case. */
 const LOWERCASED_FIELDS: ReadonlySet<string> = new Set([
   ...['allowed_policies', 'disallowed_policies', 'allowed_policies_glob', 'disallowed_policies_glob'],
   'allowed_entity_aliases',
@@ -96,13 +97,13 @@ const withoutSlash = (text: string): string => text.replace(/\/$/, '');
 
 const toLowerCase = (text: string): string => text.toLowerCase();
 
-/** Each member of a list, or of text with commas; anything else as it is. */
+/** Applies `change` to each member of an array or comma-separated string. Returns other values unchanged. */
 function members(value: unknown, change: (text: string) => string): unknown {
   const list: unknown = typeof value === 'string' ? value.split(',') : value;
   return Array.isArray(list) ? list.map((one: unknown) => (isPlain(one) ? change(String(one).trim()) : one)) : value;
 }
 
-/** A list, or text with commas between its members, without regard to order. */
+/** Converts an array or comma-separated string to a sorted list. */
 function asSet(value: unknown): readonly string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : String(value).split(',');
   return list.map((member) => (isPlain(member) ? String(member).trim() : JSON.stringify(member))).sort();

@@ -3,8 +3,8 @@ import { renderYaml } from './yaml.ts';
 import { QuorateError } from '../errors.ts';
 
 /**
- * `text`, a document that `parseYamlDocument` takes, with the entries of `addition` at the end of the map or list at `path`.
- * Every line that was there stays as its author wrote it, unless the collection is written inside { } or [ ].
+ * Appends the entries of `addition` to the map or list at `path`. `text` must be valid for `parseYamlDocument`.
+ * Existing lines are preserved, unless the collection is in flow style ({ } or [ ]).
  */
 export function appendYaml(text: string, path: readonly string[], addition: object): string {
   const appended = appendEntries(text, path, addition);
@@ -31,14 +31,14 @@ function appendEntries(text: string, path: readonly string[], addition: object):
     .trimEnd()
     .split('\n')
     .map((line) => (line === '' ? '' : `${indent}${line}`));
-  // The last value may have a comment behind it.
+  // The last value may have a trailing comment.
   const whole = text.slice(0, end).trimEnd().length;
   const newline = text.indexOf('\n', whole);
   const [before, after] = newline < 0 ? [`${text}\n`, ''] : [text.slice(0, newline + 1), text.slice(newline + 1)];
   return `${before}${lines.join('\n')}\n${after}`;
 }
 
-/** `text` with another string at `path`, and every other byte unchanged; undefined where no plain value is there. */
+/** Replaces the scalar at `path` and preserves every other byte. Returns undefined if there is no scalar at `path`. */
 export function replaceYamlString(text: string, path: readonly string[], value: string): string | undefined {
   const at = parse(text, { version: '1.2', schema: 'core' }).getIn(path, true);
   if (!isScalar(at) || at.range === null || at.range === undefined) return undefined;
@@ -47,7 +47,7 @@ export function replaceYamlString(text: string, path: readonly string[], value: 
   return `${text.slice(0, start)}'${value.replaceAll("'", "''")}'${text.slice(end)}`;
 }
 
-/** Whether the document says anything at `path`. */
+/** Reports whether the document has an entry at `path`. */
 export function hasYamlEntry(text: string, path: readonly string[]): boolean {
   return parse(text, { version: '1.2', schema: 'core' }).hasIn(path);
 }

@@ -2,18 +2,18 @@ import { QuorateError } from '../errors.ts';
 import { describeLookalikeCharacter } from '../text-encoding.ts';
 
 /*
- * A strict reader of the configuration language of OpenBao and Vault servers: HCL 1 without what servers do not use
- * (no expressions; what stands in ${} inside a string is kept as it is, as the servers do), and JSON.
+ * A strict parser for OpenBao and Vault server configuration: JSON, and the subset of HCL 1 that servers use. There are
+ * no expressions; ${} inside a string is kept literally, as the servers do.
  */
 
-/** A whole number that a JavaScript number would round is a bigint. */
+/** An HCL value. Integers that a JavaScript number would round are bigints. */
 export type HclValue = string | number | bigint | boolean | readonly HclValue[] | HclObject;
 
 export interface HclEntry {
   /** `seal "pkcs11" {` has the keys `seal` and `pkcs11`; `lib = ...` has one. */
   readonly keys: readonly string[];
   readonly value: HclValue;
-  /** From 1; undefined in JSON. */
+  /** The 1-based line number; undefined in JSON. */
   readonly line: number | undefined;
   /** Set for a number that begins with 0, which servers read as octal. */
   readonly octal?: true;
@@ -44,9 +44,9 @@ const ESCAPES: Readonly<Record<string, string>> = {
 const ESCAPE_CODE = /(?:u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|x([0-9a-fA-F]{2})|([0-7]{3}))/uy;
 
 /**
- * Reads a server's configuration.
- * @param file its name, for messages.
- * @throws QuorateError `document-invalid` with line and column, never with text of the file, which can hold a PIN.
+ * Parses a server configuration.
+ * @param file the file name, for messages.
+ * @throws QuorateError `document-invalid` with line and column. It never quotes the file, which may contain a PIN.
  */
 export function parseHcl(text: string, file: string): HclObject {
   const start = text.replace(/^[ \t\r\n]+/, '');
@@ -54,7 +54,7 @@ export function parseHcl(text: string, file: string): HclObject {
   return new Parser(text, file).document();
 }
 
-/** What stands below `name`: `plugin "kms" "x" { ... }`, or the same as nested objects, with `depth` labels. */
+/** Finds the `name` blocks with `depth` labels, written as `plugin "kms" "x" { ... }` or as nested objects. */
 export function findHclBlocks(
   root: HclObject,
   name: string,
@@ -172,7 +172,7 @@ class Parser {
 
   #string(): string {
     let text = '';
-    /** Inside ${ }, where quotes do not end the string. */
+    /** Nesting depth of ${ }, inside which a quote does not end the string. */
     let braces = 0;
     for (this.#at += 1; ; this.#at += 1) {
       const next = this.#text[this.#at];
@@ -197,7 +197,7 @@ class Parser {
     return text;
   }
 
-  /** Stays on the last character of the escape. */
+  /** Decodes an escape sequence and leaves the cursor on its last character. */
   #escape(): string {
     const simple = ESCAPES[this.#text[this.#at] ?? ''];
     if (simple !== undefined) return simple;
@@ -275,7 +275,7 @@ function parseJson(text: string, file: string): HclObject {
       typeof one === 'number' && /^-?\d+$/.test(context?.source ?? '') ? exact(BigInt(context?.source ?? '')) : one,
     );
   } catch {
-    // Its message quotes the text.
+    // The JSON.parse error quotes the input, so it is dropped.
     throw invalid(file, 'the file starts with { but is not valid JSON');
   }
   return fromJson(value as Record<string, unknown>, file, 0);

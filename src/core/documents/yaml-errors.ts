@@ -3,8 +3,8 @@ import type { DocumentIssue } from '../errors.ts';
 import { describeCharacter, UNICODE_SPACES } from '../text-encoding.ts';
 
 /*
- * What is wrong with a document, in words: the character or the cause, never a value, as a person may have put a secret in
- * the wrong place.
+ * Error messages for YAML documents. They name the character or the cause, never a value, which may be a misplaced
+ * secret.
  */
 
 export type SchemaIssue = v.BaseIssue<unknown>;
@@ -31,7 +31,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   iso_timestamp: 'expected a time such as 2027-01-12T10:04:31Z',
 };
 
-/** In words, without the value: a person may have put a secret in the wrong place. */
+/** Describes a schema issue without quoting the value, which may be a misplaced secret. */
 export function describeSchemaIssue(issue: SchemaIssue): string {
   const keys = (issue.path ?? []).map(({ key }) => key);
   const last = keys.at(-1);
@@ -45,7 +45,7 @@ export function describeSchemaIssue(issue: SchemaIssue): string {
   return `${subject}${words}${suggestTypeFix(issue)}`;
 }
 
-/** What the value was most likely meant as. */
+/** Suggests a fix for a value that was probably meant as another type. */
 function suggestTypeFix({ type, input }: SchemaIssue): string {
   if (type === 'string') return ['number', 'boolean'].includes(typeof input) ? '; put it in quotes' : '';
   if (typeof input !== 'string') return '';
@@ -55,19 +55,19 @@ function suggestTypeFix({ type, input }: SchemaIssue): string {
   return /^[\p{Nd}.,_'\s]+$/u.test(input) ? '; use only digits and a decimal point' : '';
 }
 
-/** Why a key that looks right is not: a letter of another script looks alike, or one is invisible. */
+/** Explains why a key that looks right is unknown: it contains a lookalike or invisible character. */
 function describeNonAsciiCharacter(key: string): string {
   const [letter] = /[^\x20-\x7e]/u.exec(key) ?? [];
   return letter === undefined ? '' : `: it contains the non-ASCII character ${describeCharacter(letter)}; retype it`;
 }
 
-/** A key as it is shown in a message; not what begins like a token, or has a run in it that no word is. */
+/** Quotes a key for a message. Hides keys that start like a token or contain a long run that may be a secret. */
 export function quoteKeyForMessage(key: string): string {
   if (/^(?:hv[sbr]|[sbr])\.|(?=[^-_. ]*\d)[^-_. ]{12}|[^-_. ]{30}/.test(key)) return 'this key (not shown)';
   return `"${key.slice(0, 40)}${key.length > 40 ? '…' : ''}"`;
 }
 
-/** The library's own messages may quote the text; these do not. */
+/** Replacements for the YAML library's error messages, which may quote the input. */
 export const YAML_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   BAD_ALIAS: 'YAML aliases (*) are not allowed',
   ALIAS_PROPS: 'YAML aliases (*) are not allowed',
@@ -87,18 +87,18 @@ export const YAML_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   UNEXPECTED_TOKEN: 'unexpected text',
 };
 
-/** Why a number cannot be taken; `source` is what stands in the file. */
+/** Explains why a number is rejected. `source` is its literal text in the file. */
 export function describeInvalidNumber(source: string): string {
   const quotes = 'or put it in quotes if it is text';
   if (/^[-+]?0\d/.test(source)) return `some parsers read a number with a leading 0 as octal: remove the 0, ${quotes}`;
   return `write a plain decimal number, ${quotes}`;
 }
 
-/** Characters of a line that are looked at: nobody writes longer ones by hand. */
+/** The number of characters scanned per line. Hand-written lines are shorter. */
 const MAX_SCANNED_LINE_LENGTH = 500;
 
 interface LookalikeRule {
-  /** What is wrong, after the code of the character, which is the last group of `pattern`. */
+  /** Matches the mistake and captures the offending character. `message` is printed after the character's code. */
   readonly pattern: RegExp;
   readonly message: string;
 }
@@ -107,11 +107,14 @@ const BLANK = UNICODE_SPACES.source;
 const QUOTES = '[\u2018-\u201f\u00ab\u00bb\u300c\uff02]';
 const KEY = String.raw`(?:^|[{,])[ ]*(?:-[ ]+)*["']?[A-Za-z_][\w.-]*["']?`;
 
-/** What word processors, web pages and other keyboards put where YAML has a sign of its own. */
+/** Lookalikes of YAML syntax characters, as produced by word processors, web pages and other keyboard layouts. */
 const LOOKALIKE_RULES: readonly LookalikeRule[] = [
   { pattern: new RegExp(`^ *(${BLANK})`), message: 'is not a regular space: indent with spaces' },
   { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is not a regular space: replace it with one' },
-  { pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`), message: 'is not a colon: type : and a space' },
+  {
+    pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`),
+    message: 'looks like a colon: replace it with an ASCII colon and a space',
+  },
   {
     pattern: /^ *([\u2010-\u2015\u2022\u2212\uff0d])[^\w-]/,
     message: 'does not start a list item: type - and a space',
@@ -119,12 +122,12 @@ const LOOKALIKE_RULES: readonly LookalikeRule[] = [
   { pattern: new RegExp(`(?:${KEY}:|^ *-) +(${QUOTES})`), message: 'is not a YAML quote: type " or \'' },
 ];
 
-/** `shares:5` and `shares = 5`; an address in a list is none. */
+/** Matches `shares:5` and `shares = 5`, but not a URL in a list. */
 const WITHOUT_BLANK = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
 
 /**
- * The faults, with those of a line put down to their cause where a character in it only looks like one that YAML knows.
- * The text must have faults: the same characters are fine in a title.
+ * Replaces the errors on a line with their cause if the line contains a lookalike of a YAML syntax character. Only
+ * lines with errors are scanned, because the same characters are valid in a title.
  */
 export function explainLookalikeCharacterErrors(
   text: string,

@@ -8,7 +8,7 @@ export interface YamlSnippet {
   readonly lines: readonly string[];
 }
 
-/** The snippet that sets `key` in the map at `path`, in the indentation and style of the file's `text`. */
+/** Builds the snippet that sets `key` in the map at `path`, in the indentation and style of the file's `text`. */
 export function buildYamlSnippet(
   file: string,
   text: string,
@@ -46,7 +46,7 @@ export function buildYamlSnippet(
   return { instruction: `paste this into ${file} after line ${lineAt(start) - 1}, under ${path.at(-1) ?? ''}`, lines };
 }
 
-/** The offsets of an entry, from its key to the last character of its value. */
+/** Returns the offsets of an entry, from its key to the last character of its value. */
 function findRange({ items }: YAMLMap, name: string, text: string): readonly [number, number] | undefined {
   const pair = items.find(({ key }: Pair) => isScalar(key) && key.value === name);
   if (pair === undefined) return undefined;

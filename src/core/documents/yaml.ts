@@ -13,12 +13,14 @@ import {
 import { type DocumentIssue, QuorateError } from '../errors.ts';
 import { describeCharacter } from '../text-encoding.ts';
 
-/** Scripts, rosters and configurations are small; a larger file is not one of them. */
+/** The size limit for scripts, rosters and configuration files, all of which are small. */
 export const MAX_DOCUMENT_BYTES = 256 << 10;
 
 const MAX_DEPTH = 32;
 const MAX_ERRORS = 100;
-/** Control characters, and those that make text look different from what it is (bidirectional, line and paragraph separators, BOM). */
+/**
+ * Control characters, and characters that disguise text: bidirectional controls, line and paragraph separators, BOM.
+ */
 const DECEPTIVE = /[^\P{Cc}\t\n\r]|[\u200e\u200f\u202a-\u202e\u2066-\u2069\u2028\u2029\ufeff]|\p{Cs}/u;
 const PLAIN_NUMBER = /^-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?$/;
 
@@ -28,18 +30,18 @@ interface SourcePosition {
 }
 
 /**
- * Reads one YAML document that a person wrote and checks it against `schema`.
- * Stricter than YAML: no anchors, aliases, tags, merge keys, directives or second document, keys are text and
- * unique, numbers are plain decimals, and no character deceives the reader. Nothing is repaired.
- * @param options.file the name that messages use.
- * @throws QuorateError `document-invalid` that carries every fault, in the order of the file.
+ * Parses one hand-written YAML document and validates it against `schema`. Stricter than YAML: no anchors, aliases,
+ * tags, merge keys, directives, second document or deceptive characters; keys must be unique strings and numbers plain
+ * decimals. Invalid input is never repaired.
+ * @param options.file the file name, for messages.
+ * @throws QuorateError `document-invalid` with every error, in file order.
  */
 export function parseYamlDocument<S extends v.GenericSchema>(
   given: string,
   schema: S,
   options: { readonly file: string },
 ): v.InferOutput<S> {
-  // The line ends of old Macs are none for the library.
+  // The library does not recognise classic Mac line endings (CR).
   const text = given.includes('\n') ? given : given.replaceAll('\r', '\n');
   const faults: DocumentIssue[] = [];
   const fault = (message: string, place?: SourcePosition): void => {
@@ -67,7 +69,7 @@ export function parseYamlDocument<S extends v.GenericSchema>(
     return { line: Math.max(line, 1), column: Math.max(col, 1) };
   };
   const errors = [...document.errors, ...document.warnings];
-  // What comes after a tab is read otherwise than it was meant.
+  // The text after a tab is misparsed, so other errors would be misleading.
   const tabs = errors.filter(({ code }) => code === 'TAB_AS_INDENT');
   for (const error of tabs.length > 0 ? tabs : errors)
     fault(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
@@ -77,7 +79,7 @@ export function parseYamlDocument<S extends v.GenericSchema>(
     fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
   const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
   inspect(document.contents, 0, place, fault);
-  // What could not be read as meant cannot be checked against the schema either.
+  // A document with syntax errors cannot be validated against the schema.
   if (faults.length > 0) throw invalid(options.file, explainLookalikeCharacterErrors(text, faults));
 
   const checked = check(schema, document.toJS({ maxAliasCount: 0 }));
@@ -88,9 +90,9 @@ export function parseYamlDocument<S extends v.GenericSchema>(
 }
 
 /**
- * `value` (what JSON can hold; undefined members are left out) as YAML that `parseYamlDocument` reads back unchanged.
- * Text that any YAML reader could take for a number, a date or a yes is quoted, deceptive characters are escaped.
- * @param options.comment put above it, each line after `# `.
+ * Renders a JSON-compatible value as YAML that `parseYamlDocument` reads back unchanged. Omits undefined members,
+ * escapes deceptive characters, and quotes strings that any YAML parser could read as a number, date or boolean.
+ * @param options.comment a header comment; each line is prefixed with `# `.
  */
 export function renderYaml(value: unknown, options: { readonly comment?: string } = {}): string {
   const document = new Document(value, { aliasDuplicateObjects: false, version: '1.2', compat: 'yaml-1.1' });
@@ -116,14 +118,14 @@ function compose(text: string, lineCounter: LineCounter): Document.Parsed | unde
       merge: false,
       strict: true,
       stringKeys: true,
-      // Ours is linear in the number of keys; the library's is not.
+      // Our duplicate check is linear in the number of keys; the library's is not.
       uniqueKeys: false,
       prettyErrors: false,
       // 'silent' would also hide a second document; nothing is printed at this level either.
       logLevel: 'error',
     });
   } catch {
-    // The library throws for nothing but exhausted recursion.
+    // The library throws only on stack overflow.
     return undefined;
   }
 }
@@ -142,7 +144,7 @@ function findDeceptive(text: string, fault: (message: string, place: SourcePosit
   }
 }
 
-/** Refuses what YAML allows and this does not. */
+/** Reports YAML features that quorate does not allow. */
 function inspect(
   node: unknown,
   depth: number,
@@ -206,7 +208,10 @@ function inspectScalar(
     fault('this number is too large; put it in quotes if it is text', at);
 }
 
-/** Every issue: valibot names one unknown key of a map at a time, so each is set aside and the rest looked at again. */
+/**
+ * Collects every schema issue. valibot reports one unknown key per map at a time, so each is removed from `value` and
+ * the rest is validated again.
+ */
 function check<S extends v.GenericSchema>(
   schema: S,
   value: unknown,
@@ -227,7 +232,7 @@ function check<S extends v.GenericSchema>(
   return { issues: [...unknown, ...(result.issues ?? []).filter((issue) => !isUnknownKey(issue))] };
 }
 
-/** The node that an issue is about: the key itself when it is unknown, its map when it is missing. */
+/** Returns the node that an issue refers to: the key itself if it is unknown, its map if it is missing. */
 function locate(contents: unknown, issue: SchemaIssue): unknown {
   let node = contents;
   const path = issue.path ?? [];

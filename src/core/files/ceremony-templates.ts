@@ -4,7 +4,10 @@ import { PACKAGE_FOLDER } from '../package-info.ts';
 import { QuorateError } from '../errors.ts';
 import { readTextFile } from './files.ts';
 
-/** The ready script of a kind, as it is shipped. @throws QuorateError `file-missing` when the installation lacks it. */
+/**
+ * Reads the bundled script template for a ceremony kind.
+ * @throws QuorateError `file-missing` if it is not installed.
+ */
 export async function readCeremonyTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
   const file = join(PACKAGE_FOLDER, 'ceremonies', `${kind}.yaml`);
   if (!existsSync(file)) {

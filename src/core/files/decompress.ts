@@ -74,18 +74,18 @@ async function* gunzip(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     throw String((error as NodeJS.ErrnoException).code).startsWith('Z_') ? new CorruptArchiveError() : error;
   }
   await fed;
-  // Node stops without an error at a zero byte behind an archive, whatever follows it.
+  // Node stops without an error at a zero byte after an archive, and ignores any data that follows.
   if (decoder.bytesWritten < inputBytes) throw new CorruptArchiveError();
 }
 
-/** A decoder needs none of the caller's variables, and some of them are tokens. */
+/** Returns a minimal environment. A decoder needs no other variables, and some of them hold tokens. */
 const decoderEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env['PATH'] });
 
 async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const child = spawn(program, ['-dc'], { env: decoderEnvironment(), stdio: 'pipe' });
   const ended = new Promise<Error | number | null>((resolve) => child.once('error', resolve).once('close', resolve));
   pipeline(Readable.from(source), child.stdin).catch(() => undefined);
-  // bzip2 skips data behind an archive with a warning, and exits with 0.
+  // bzip2 skips data after an archive with a warning, and exits with 0.
   const warned = new Promise<boolean>((resolve) => {
     child.stderr
       .on('data', () => {

@@ -3,7 +3,7 @@ import { omitUndefined } from '../omit-undefined.ts';
 import { QuorateError } from '../errors.ts';
 import { detectFileContentGivenAsPath } from '../secret-detection.ts';
 
-/** What people can do about the most frequent things that file systems say. */
+/** Messages and hints for common file system errors. */
 const ERRNO_MESSAGES: Readonly<Record<string, readonly [message: string, hint: string]>> = {
   ENOSPC: ['the disk is full', 'Free some space, or use a path on another disk. Then run the command again.'],
   EDQUOT: ['disk quota exceeded', 'Free some space, or use a path on another disk. Then run the command again.'],
@@ -19,7 +19,7 @@ const ERRNO_MESSAGES: Readonly<Record<string, readonly [message: string, hint: s
 };
 const OWN_CODES = ['ENOENT', 'ENOTDIR', 'EEXIST'];
 
-/** Whether an error is what the file system said, and no fault of quorate's. */
+/** Reports whether an error is a known file system error rather than a bug in quorate. */
 export function isFileSystemError(error: unknown): error is NodeJS.ErrnoException {
   const { code, syscall } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
   return (
@@ -30,12 +30,12 @@ export function isFileSystemError(error: unknown): error is NodeJS.ErrnoExceptio
   );
 }
 
-/** What a path that was never one leads to: a value in its place names nothing, or is too long for a name. */
+/** The error codes that occur when file content is passed in place of a path. */
 const NOT_THERE = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
 
 /**
- * A QuorateError for what the file system said; only the path and the kind of fault, never content: also where somebody
- * gave the content in place of the path.
+ * Converts a file system error to a QuorateError. The message has only the path and the kind of error, never file
+ * content, even if content was passed in place of the path.
  */
 export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
@@ -60,15 +60,19 @@ export function toFileError(path: string, error: unknown): QuorateError {
 }
 
 /**
- * For a path that goes on to another program, whose arguments and errors would show it.
- * @throws QuorateError `file-missing` where it is the content of a file.
+ * Checks a path before it is passed to another program, whose arguments and errors would reveal it.
+ * @throws QuorateError `file-missing` if `path` looks like file content.
  */
 export function assertPathIsNotFileContent(path: string): void {
   const content = detectFileContentGivenAsPath(path);
   if (content !== undefined && !existsSync(path)) throw createFileContentGivenAsPathError(content);
 }
 
-/** For `content` (by its kind) that stands where a path belongs. @param place the variable or option, where it is known. */
+/**
+ * Creates the error for file content passed in place of a path.
+ * @param content a description of the kind of content.
+ * @param place the variable or option, if known.
+ */
 export function createFileContentGivenAsPathError(content: string, place?: string): QuorateError {
   const message =
     place === undefined

@@ -10,14 +10,13 @@ const MAX_RETRY_DELAY_MS = 60;
 const UNKNOWN_START = '0';
 
 /**
- * Runs `work` while nobody else on this machine runs such work under the name `lock`. Everybody who wants to puts a file of
- * their own beside the others', then looks whether there is another's: of two that come at once at least one sees the
- * other, and steps back. A file whose process is gone counts for nothing, so that a crash blocks nobody, and as no two have
- * one name, removing it can hurt nobody who came since.
- * @param lock a path; the files are called that, and the process and a number after it.
- * @param patience how long to wait for another to come to its end, in milliseconds.
- * @param busy what is thrown after that.
- * @throws as files do; whatever `work` throws.
+ * Runs `work` under a machine-wide lock. Each contender creates its own lock file and then checks for others, so of two
+ * simultaneous contenders at least one sees the other and backs off. Files of dead processes are removed, so a crash
+ * blocks no later run; names are unique, so removal cannot affect a later contender.
+ * @param lock the path prefix of the lock files; the process identity and a random suffix are appended.
+ * @param patience how long to wait for the lock, in milliseconds.
+ * @param busy creates the error thrown on timeout.
+ * @throws file errors, and any error from `work`.
  */
 export async function withFileLock<T>(
   lock: string,
@@ -42,8 +41,8 @@ export async function withFileLock<T>(
 }
 
 /**
- * Whether somebody does work under the name `lock`, or whoever did it last was killed. `free` also where that cannot be
- * known: on another machine, in another container, and after a restart.
+ * Reports whether the lock is held, or whether its last holder was killed (`cut off`). Also returns `free` if that
+ * cannot be determined: on another machine, in another container, or after a reboot.
  */
 export async function readLockState(lock: string): Promise<'free' | 'held' | 'cut off'> {
   const folder = dirname(lock);
@@ -71,7 +70,7 @@ async function anotherHolds(lock: string, own: string): Promise<boolean> {
   return found;
 }
 
-/** Whether the process is there, and no later one of its number. */
+/** Reports whether the process is running and its PID has not been reused. */
 function isAlive(pid: number, start: string): boolean {
   try {
     process.kill(pid, 0);
@@ -79,6 +78,6 @@ function isAlive(pid: number, start: string): boolean {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false;
   }
   const now = readProcess(pid)?.startTime;
-  // Not every user's processes can be seen.
+  // Other users' processes may be hidden.
   return now === undefined || start === UNKNOWN_START || String(now) === start;
 }

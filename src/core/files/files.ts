@@ -21,7 +21,7 @@ const OWNER_ONLY = 0o600;
 const OTHERS = 0o077;
 const WORLD = 0o007;
 
-/** Makes a change of a folder's entries durable (a new file survives a power cut only after this). */
+/** Syncs a folder's entries to disk. A new file survives a power cut only after this. */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await promises.open(folder, constants.O_RDONLY | constants.O_DIRECTORY);
   try {
@@ -32,8 +32,8 @@ export async function syncFolder(folder: string): Promise<void> {
 }
 
 /**
- * Creates `path` for writing, mode 0600, and fails when anything is there, be it a dangling link.
- * The entry is on disk when this returns. The caller closes the handle.
+ * Creates `path` for writing with mode 0600, and syncs its folder entry. Fails if the name exists, even as a dangling
+ * link. The caller closes the handle.
  * @throws QuorateError `file-exists`, `file-missing` (its folder), `file-invalid` (anything else).
  */
 export async function createNewFile(path: string): Promise<FileHandle> {
@@ -46,9 +46,9 @@ export async function createNewFile(path: string): Promise<FileHandle> {
 }
 
 /**
- * Creates `path` exclusively, has `fill` write it, and syncs it to disk. When that fails nothing is left under the name, so
- * that it can be tried again.
- * @throws QuorateError as `createNewFile` does, also for a disk that is full; whatever `fill` throws.
+ * Creates `path` exclusively, calls `fill` to write it, and syncs it to disk. On failure the file is removed, so that
+ * the write can be retried.
+ * @throws QuorateError as `createNewFile` does, also for a full disk; any error from `fill`.
  */
 export async function writeNewFileWithCallback<T>(path: string, fill: (handle: FileHandle) => Promise<T>): Promise<T> {
   const handle = await createNewFile(path);
@@ -70,7 +70,7 @@ export async function writeNewFile(path: string, data: string | Uint8Array): Pro
 }
 
 /**
- * Replaces `path` in one step: readers see the old file or the new one, never half of either.
+ * Replaces `path` atomically: readers see either the old file or the new one.
  * @throws QuorateError as `createNewFile` does.
  */
 export async function replaceFile(path: string, data: string | Uint8Array): Promise<void> {
@@ -85,7 +85,7 @@ export async function replaceFile(path: string, data: string | Uint8Array): Prom
   await syncFolder(dirname(path));
 }
 
-/** Replaces a file that people maintain. It keeps its mode, and a link to it stays a link. */
+/** Replaces a user-maintained file, preserving its mode and any symbolic link to it. */
 export async function rewriteFile(file: string, text: string): Promise<void> {
   const real = await promises.realpath(file);
   const { mode } = await promises.stat(real);
@@ -94,14 +94,14 @@ export async function rewriteFile(file: string, text: string): Promise<void> {
 }
 
 /**
- * Creates `path` with all of `data` or not at all: what dies half-way leaves nothing under that name.
+ * Creates `path` atomically: a crash leaves no partial file under that name.
  * @throws QuorateError as `createNewFile` does.
  */
 export async function createFileAtomically(path: string, data: string | Uint8Array): Promise<void> {
   const temporary = temporarySiblingPath(path);
   await writeNewFile(temporary, data);
   try {
-    await promises.link(temporary, path); // unlike a rename it replaces nothing
+    await promises.link(temporary, path); // unlike rename, link never overwrites
   } catch (error) {
     throw toFileError(path, error);
   } finally {
@@ -110,7 +110,7 @@ export async function createFileAtomically(path: string, data: string | Uint8Arr
   await syncFolder(dirname(path));
 }
 
-/** A name that nobody else has, in the same folder, so that it can be linked or renamed from there. */
+/** Returns a unique temporary path in the same folder, so that it can be linked or renamed to `path`. */
 function temporarySiblingPath(path: string): string {
   const { randomBytes } = process.getBuiltinModule('node:crypto');
   return `${path}.${randomBytes(6).toString('hex')}.new`;
@@ -125,23 +125,24 @@ export async function readFileWithLimit(path: string, limit = 1 << 20): Promise<
 }
 
 /**
- * A text file as a string, whatever encoding text-encoding.ts tells by its bytes.
- * @param exactly for what a server reads too: in UTF-8 only, and a byte order mark stays, as servers do not take one.
- * @throws QuorateError as `readFileWithLimit`; `file-invalid` with the line where it is in another encoding.
+ * Reads a text file in any encoding that text-encoding.ts detects.
+ * @param exactly for files that a server also reads: accepts only UTF-8 and keeps a byte order mark, which servers
+ * reject.
+ * @throws QuorateError as `readFileWithLimit`; `file-invalid`, with the line, for an unsupported encoding.
  */
 export async function readTextFile(path: string, limit?: number, { exactly = false } = {}): Promise<string> {
   const bytes = await readFileWithLimit(path, limit);
   return exactly ? decodeStrictUtf8(bytes, path) : decodeText(bytes, path);
 }
 
-/** How a secret is read. */
+/** Options for reading a secret. */
 interface SecretReadOptions {
-  /** The most bytes it may have. Default 64 KiB. */
+  /** The maximum size in bytes. Default 64 KiB. */
   readonly limit?: number;
   /**
-   * `text`, the default: in UTF-8 whatever the file's encoding, without line ends behind it. `word`: without blanks either,
-   * for tokens and ids, which have none. `bytes`: every one of them, for what can be binary (a key share, a PGP message, a
-   * key): its last byte may be a newline's or a carriage return's.
+   * `text` (default): converted to UTF-8, without trailing newlines. `word`: also without surrounding whitespace, for
+   * tokens and IDs. `bytes`: unchanged, for data that may be binary (a key share, PGP message or key), whose last byte
+   * may be LF or CR.
    */
   readonly form?: 'text' | 'word' | 'bytes';
   /** Accepts a file that its group can read, but not write. */
@@ -150,7 +151,7 @@ interface SecretReadOptions {
 
 const MAX_SECRET_BYTES = 64 << 10;
 
-/** What `reading` gives, or undefined where its file does not exist. */
+/** Returns the result of `reading`, or undefined if its file does not exist. */
 export async function ignoreMissingFile<T>(reading: Promise<T>): Promise<T | undefined> {
   return reading.catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
@@ -160,7 +161,7 @@ export async function ignoreMissingFile<T>(reading: Promise<T>): Promise<T | und
 
 /**
  * Reads a secret from a file that only its owner can read.
- * @throws QuorateError `file-mode` when group or others have any right on it; else as `readFileWithLimit`.
+ * @throws QuorateError `file-mode` if group or others have any permission on it; otherwise as `readFileWithLimit`.
  */
 export async function readSecretFile(
   path: string,
@@ -186,23 +187,26 @@ export async function readSecretFile(
 }
 
 /**
- * Whether a path to nothing can be told from a password or a PIN that was given in its place: it does not start from the
- * working folder, or goes through a folder that is there, or ends as files do.
+ * Reports whether a missing path is clearly a path, rather than a password or PIN passed by mistake: it is outside the
+ * working folder, goes through an existing folder, or has a file extension.
  */
 function isPlainlyPath(path: string): boolean {
   const [first = '', ...others] = relative(process.cwd(), path).split(sep);
   return first === '..' || (others.length > 0 && existsSync(first)) || /^\.[a-z]{2,12}$/.test(extname(path));
 }
 
-/** A credential of systemd (systemd.exec(5)): the access list for the unit's user shows as rights of the group. */
+/**
+ * Reports whether `path` is a systemd credential (systemd.exec(5)), whose ACL for the unit's user appears as group
+ * permissions.
+ */
 function isCredential(path: string): boolean {
   const folder = process.env['CREDENTIALS_DIRECTORY'] ?? '';
   return folder !== '' && dirname(path) === folder;
 }
 
 /**
- * Reads a secret from an open file descriptor (a pipe, standard input) until its end.
- * @throws QuorateError `terminal-refused` for a terminal, on which it would be seen; `file-invalid`.
+ * Reads a secret from an open file descriptor (a pipe, standard input) until end of file.
+ * @throws QuorateError `terminal-refused` for a terminal, which would echo the secret; `file-invalid`.
  */
 export async function readSecretDescriptor(
   descriptor: number,
@@ -214,7 +218,7 @@ export async function readSecretDescriptor(
       hint: 'Pass the secret through a pipe, or in a file that only you can read.',
     });
   }
-  // Not a stream: those shrink what they have read to its size, and leave the larger copy in memory.
+  // Avoid streams: they copy their read buffer to a smaller one and leave the original in memory.
   const buffer = Buffer.allocUnsafeSlow(limit + 1);
   let bytes: Uint8Array | undefined;
   try {
@@ -234,12 +238,12 @@ export async function readSecretDescriptor(
   }
 }
 
-/** All of a file whose state `check` does not refuse. */
+/** Reads a whole file. `check` is called with its status first, and may throw. */
 async function readWhole(path: string, limit: number, check: (stat: Stats) => void): Promise<Uint8Array> {
-  // What is in a file is there and taken at once, which is much quicker; for a pipe's other end others must not wait.
+  // Regular files are read synchronously, which is much faster. Pipes are not, because waiting would block the process.
   try {
     const found = statSync(path);
-    // Those that the kernel makes up as they are read are empty by their size.
+    // Kernel-generated files report a size of 0.
     if (found.isFile() && found.size > 0) return readFileNow(path, limit, check);
   } catch (error) {
     throw toFileError(path, error);
@@ -263,7 +267,7 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
     }
     return takeFrom(buffer, length, path, limit);
   } finally {
-    // A pipe that `check` refused stays open: its content may still be read as an encrypted message.
+    // A pipe that `check` rejected stays open: its content may still be read as an encrypted message.
     if (!openPipeHandlesByPath.has(path)) await handle.close();
   }
 }
@@ -292,7 +296,7 @@ function readFileNow(path: string, limit: number, check: (stat: Stats) => void):
   }
 }
 
-/** The first `length` bytes; the buffer is wiped. It is a byte longer than allowed, so that a file that grew is noticed. */
+/** Copies the first `length` bytes and wipes the buffer. The buffer has one spare byte, to detect oversized input. */
 function takeFrom(buffer: Buffer, length: number, path: string, limit: number): Uint8Array {
   try {
     if (length <= limit) return Uint8Array.from(buffer.subarray(0, length));

@@ -4,10 +4,9 @@ import { QuorateError } from '../errors.ts';
 import { toFileError } from './file-errors.ts';
 
 /**
- * Makes a folder, and those above it that are missing, for their owner alone (mode 0700); one that is there stays as it is.
- * Node's own recursive `mkdir` never ends below a folder in which none can be made and that says "no such file", as /proc
- * does (Node 24).
- * @throws QuorateError `file-invalid` where none can be made, or something else has its name.
+ * Creates a folder and any missing parents with mode 0700. Existing folders are unchanged. Node's recursive `mkdir`
+ * loops forever below a folder where creation fails with ENOENT, such as /proc (Node 24).
+ * @throws QuorateError `file-invalid` if the folder cannot be created or a file has its name.
  */
 export async function ensurePrivateFolder(path: string): Promise<void> {
   if (await isFolder(path)) return;
@@ -16,7 +15,7 @@ export async function ensurePrivateFolder(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
-    // Another process may have been faster.
+    // Another process may have created it first.
     if (await isFolder(path)) return;
     const { code } = error as NodeJS.ErrnoException;
     if (code !== 'ENOENT' && code !== 'EEXIST') throw toFileError(path, error);
@@ -26,7 +25,7 @@ export async function ensurePrivateFolder(path: string): Promise<void> {
   }
 }
 
-/** @throws QuorateError `file-invalid` for what cannot be looked at, or is below a file. */
+/** @throws QuorateError `file-invalid` if `path` is inaccessible or below a file. */
 async function isFolder(path: string): Promise<boolean> {
   try {
     return (await stat(path)).isDirectory();

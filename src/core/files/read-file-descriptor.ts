@@ -9,7 +9,7 @@ const firstBytes = new Map<number, Buffer>();
 /** The pipes that `waitForPipe` has opened, by path. A pipe cannot be opened again once its writer has exited. */
 export const openPipeHandlesByPath = new Map<string, FileHandle>();
 
-/** Reads into `buffer` from `offset` on, and waits for a slow writer. Returns the number of bytes, 0 at the end. */
+/** Reads into `buffer` at `offset`, waiting for a slow writer. Returns the number of bytes read, 0 at end of file. */
 export async function readDescriptor(descriptor: number, buffer: Buffer, offset: number): Promise<number> {
   const first = firstBytes.get(descriptor);
   if (first !== undefined) {
@@ -30,7 +30,7 @@ export async function readDescriptor(descriptor: number, buffer: Buffer, offset:
   }
 }
 
-/** Waits until a pipe has input or has ended. Errors are left to the command that reads it. */
+/** Waits until a pipe has input or is closed. Errors are left to the command that reads it. */
 export async function waitForInput(descriptor: number): Promise<void> {
   try {
     const stats = fstatSync(descriptor);
@@ -43,7 +43,7 @@ export async function waitForInput(descriptor: number): Promise<void> {
   }
 }
 
-/** Waits in the same way if `path` is a pipe, such as a FIFO or a shell's `<(command)`. */
+/** Like `waitForInput`, if `path` is a pipe such as a FIFO or a shell's `<(command)`. */
 export async function waitForPipe(path: string): Promise<void> {
   try {
     if (openPipeHandlesByPath.has(path) || !statSync(path).isFIFO()) return;

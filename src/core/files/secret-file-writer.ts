@@ -4,15 +4,18 @@ import { toFileError } from './file-errors.ts';
 import { createNewFile } from './files.ts';
 import type { Secret } from '../secret.ts';
 
-/** Where a credential goes. It is opened before one is asked for, so that none is made that has nowhere to go. */
+/** The destination of a credential. It is opened first, so that no credential is issued that cannot be delivered. */
 export interface SecretSink {
-  /** @throws QuorateError `file-invalid`: the disk is full, whoever read has gone. */
+  /** @throws QuorateError `file-invalid` if the disk is full or the reader has exited. */
   write(text: Secret): Promise<void>;
-  /** Closes it. After a failure, what was begun is taken away. */
+  /** Closes the sink. After a failure, removes any partial output. */
   end(failed: boolean): Promise<void>;
 }
 
-/** A new file of mode 0600. @throws QuorateError `file-exists`, `file-missing`, `file-invalid`. */
+/**
+ * Creates a sink that writes a new file with mode 0600.
+ * @throws QuorateError `file-exists`, `file-missing`, `file-invalid`.
+ */
 export async function createFileSink(path: string): Promise<SecretSink> {
   const handle = await createNewFile(path);
   return {
@@ -31,7 +34,10 @@ export async function createFileSink(path: string): Promise<SecretSink> {
   };
 }
 
-/** The end of a file that is there, such as the one that GITHUB_ENV names. @throws QuorateError `file-missing`, `file-invalid`. */
+/**
+ * Creates a sink that appends to an existing file, such as the one that GITHUB_ENV names.
+ * @throws QuorateError `file-missing`, `file-invalid`.
+ */
 export async function createAppendSink(path: string): Promise<SecretSink> {
   const handle = await open(path, constants.O_WRONLY | constants.O_APPEND).catch((error: unknown) => {
     throw toFileError(path, error);

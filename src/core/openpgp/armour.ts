@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 
-/** One `-----BEGIN PGP ...-----` block, in the form that every reader of armour takes. */
+/** One `-----BEGIN PGP ...-----` block, normalised so that any armour parser accepts it. */
 interface Block {
   /** `MESSAGE`, `PUBLIC KEY BLOCK`. */
   readonly kind: string;
   readonly text: string;
-  /** What the block holds, without headers and checksum: radix-64 in one line. */
+  /** The radix-64 payload on one line, without headers and checksum. */
   readonly body: string;
 }
 
@@ -13,7 +13,10 @@ const BEGIN = /^-----BEGIN PGP ([A-Z ]+)-----$/;
 const HEADER = /^[A-Za-z][A-Za-z-]*: /;
 const CHECKSUM = /^=[A-Za-z0-9+/]{4}$/;
 
-/** Whether these are packets, not text: each starts with a byte that has its highest bit set (RFC 9580, section 4.2). */
+/**
+ * Reports whether the input is binary packets, not text. A packet's first byte has its high bit set (RFC 9580, section
+ * 4.2).
+ */
 export function isBinaryPgp(input: Uint8Array): boolean {
   const [first = 0, second] = input;
   const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
@@ -21,8 +24,8 @@ export function isBinaryPgp(input: Uint8Array): boolean {
 }
 
 /**
- * The blocks in a text, whatever a mail or a web page has put around them and into them: quoting, other blanks, blank lines
- * too many or too few. A block without its end is none.
+ * Finds the armoured blocks in a text, tolerating changes by mail clients and web pages: quoting, Unicode spaces, and
+ * extra or missing blank lines. Ignores blocks without an END line.
  */
 export function findArmouredBlocks(text: string): readonly Block[] {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>|\s]*(?:- (?=-----))?/, '').trimEnd());
@@ -39,7 +42,7 @@ export function findArmouredBlocks(text: string): readonly Block[] {
   return blocks;
 }
 
-/** The bytes that a text is in base64 (standard or for URLs, padded or not) or hexadecimal; undefined when it is neither. */
+/** Decodes base64 (standard or URL-safe, padded or not) or hexadecimal. Returns undefined if the text is neither. */
 export function decodeBase64OrHex(text: string): Uint8Array | undefined {
   const dense = text.replaceAll(/\s+/g, '');
   if (/^(?:[0-9a-fA-F]{2})+$/.test(dense)) return Uint8Array.from(Buffer.from(dense, 'hex'));

@@ -17,13 +17,13 @@ import { readPublicKey } from './keys.ts';
 import { decryptPgpMessage, parsePgpMessage, readSecretKey } from './secret-keys.ts';
 
 /*
- * One OpenPGP key for all that a custodian does: a cv25519 subkey for shares, and an Ed25519 authentication subkey that
- * is also the SSH signing key. Version 4 with the legacy curve identifiers, which both servers and GnuPG 2.2 read.
+ * A custodian's single OpenPGP key: a cv25519 subkey for shares, and an Ed25519 authentication subkey that is also the
+ * SSH signing key. It is version 4 with the legacy curve identifiers, which both servers and GnuPG 2.2 read.
  */
 
 /** GnuPG 2.2 has no Argon2. The count byte 255 is the format's maximum: 65,011,712 bytes are hashed. */
 const STRONGEST_S2K = { s2kType: enums.s2k.iterated, s2kIterationCountByte: 255, aeadProtect: false } as const;
-/** A key from the future is refused, and the administrator's or the server's clock may be behind. */
+/** Keys created in the future are rejected, and the administrator's or the server's clock may be behind. */
 const BACKDATE_MS = 3_600_000;
 
 /** Replaces the library's binding: it generates subkeys only for signing or encryption. */
@@ -116,7 +116,7 @@ export async function exportSshKeyFromPgpKey(publicKey: Uint8Array): Promise<Ssh
   return subkey && describeSshKey(readPoint(subkey));
 }
 
-/** Tells whether a message names this key as a recipient. One that the library cannot parse does not. */
+/** Reports whether a message names this key as a recipient. Returns false if the message cannot be parsed. */
 export async function isEncryptedTo(message: Uint8Array, publicKey: Uint8Array): Promise<boolean> {
   const key = await readPublicKey(publicKey);
   const own = new Set(key.getKeyIDs().map((id) => id.toHex()));
@@ -181,6 +181,6 @@ function readPoint(subkey: Subkey): Uint8Array {
 }
 
 function wipeKey(key: PrivateKey): void {
-  // In the library, and not in its types (6.3.2).
+  // The method exists in the library but is missing from its types (6.3.2).
   (key as unknown as { clearPrivateParams(): void }).clearPrivateParams();
 }

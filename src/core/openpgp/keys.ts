@@ -15,9 +15,9 @@ const V4 = 4;
 const MAY_ENCRYPT = 0x0c;
 
 /**
- * What the servers' library (go-crypto), GnuPG 2.2, smart cards and openpgp.js (brainpool it cannot, without a module
- * that it does not bring) all can do. Anything else may be taken by one and not by another, and a key that a server takes at first and then cannot use leaves a cluster that nobody
- * can initialise any more (OpenBao 2.7.2).
+ * The curves supported by all of the servers' library (go-crypto), GnuPG 2.2, smart cards and openpgp.js (which needs
+ * an extra module for brainpool). Support for others varies, and a key that a server accepts but then cannot use leaves
+ * a cluster that can no longer be initialised (OpenBao 2.7.2).
  */
 const CURVES: Readonly<Record<string, string>> = {
   curve25519Legacy: 'cv25519',
@@ -80,14 +80,14 @@ export async function readPublicKey(input: Uint8Array): Promise<Key> {
 }
 
 /**
- * The keys in a file: binary, armoured with whatever is around it, or in base64 as servers take it.
- * @throws QuorateError `key-unusable` for several blocks; as the library, for what is no key.
+ * Parses the keys in a file: binary, armoured with any surrounding text, or base64 as servers accept it.
+ * @throws QuorateError `key-unusable` for several blocks; the library's error if the input is not a key.
  */
 async function parsePgpKeys(input: Uint8Array): Promise<Key[]> {
   if (isBinaryPgp(input)) return readKeys({ binaryKeys: input });
   const text = decodeTextLeniently(input);
   const [block, ...others] = findArmouredBlocks(text).filter(({ kind }) => kind.endsWith('KEY BLOCK'));
-  // The library reads the first block and would leave the others unseen.
+  // The library would read the first block and silently ignore the others.
   if (others.length > 0) throw severalKeys();
   if (block !== undefined) return readKeys({ armoredKeys: block.text });
   const bytes = decodeBase64OrHex(text);
@@ -195,8 +195,8 @@ function checkValidity(expires: Date | null, { now, minimumValidityDays }: PgpKe
 }
 
 /**
- * The primary key, one user id, and the one encryption key that was checked, so that the server can pick no other
- * part than the one that was tried here. The fingerprint stays the same.
+ * Serialises only the primary key, one user ID and the checked encryption key, so that the server cannot pick an
+ * untested subkey. The fingerprint is unchanged.
  */
 function minimalKey(key: Key, { subkey, user }: UsableParts): Uint8Array {
   const packets = new PacketList<AnyPacket>();
@@ -207,7 +207,7 @@ function minimalKey(key: Key, { subkey, user }: UsableParts): Uint8Array {
   return new PublicKey(packets).write();
 }
 
-/** Nothing that the flags say is believed until something was encrypted to the very bytes that the server will get. */
+/** Encrypts a test message to the exact key bytes that the server will get, instead of trusting the key's flags. */
 async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date): Promise<void> {
   try {
     const key = await readKey({ binaryKey: binary });
@@ -215,7 +215,7 @@ async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date)
     const sealed: unknown = await encrypt({ message, encryptionKeys: key.toPublic(), format: 'binary', date });
     if (key.getFingerprint().toUpperCase() === fingerprint && sealed instanceof Uint8Array && sealed.length > 0) return;
   } catch {
-    // Why does not matter any more: everything that can be named was looked at before.
+    // Every identifiable cause was checked earlier, so report a generic failure.
   }
   throw unusable('a test encryption failed');
 }
@@ -233,7 +233,7 @@ async function discardedKey(): Promise<PgpPublicKeyInfo> {
     userIDs: [{ name: 'quorate: nobody holds this key' }],
     format: 'object',
   });
-  // In the library, and not in its types (6.3.2).
+  // The method exists in the library but is missing from its types (6.3.2).
   (privateKey as unknown as { clearPrivateParams(): void }).clearPrivateParams();
   return checkPublicKey(publicKey.write(), { now: new Date(), minimumValidityDays: 0 });
 }

@@ -2,16 +2,15 @@ import { QuorateError } from '../errors.ts';
 import { decodeTextLeniently } from '../text-encoding.ts';
 import { findArmouredBlocks, decodeBase64OrHex, isBinaryPgp } from './armour.ts';
 
-/** No message to a public key is shorter; a share is. */
+/** Every public-key message is at least this long; a plaintext share is shorter. */
 const MIN_MESSAGE_BYTES = 60;
-/** A run of base64 or hexadecimal that can be a message: what `operator init` prints behind `Unseal Key 1:`. */
+/** A run of base64 or hexadecimal that may be a message, as `operator init` prints after `Unseal Key 1:`. */
 const ENCODED_MESSAGE_PATTERN = /[A-Za-z0-9+/_-]{80,}={0,2}/g;
 
 /**
- * The binary form of an encrypted OpenPGP message that came as binary, as armoured text, or as base64 or hexadecimal text
- * (`keys_base64` and `keys` in a server's reply), alone or as the only one in a mail, a line or JSON. Only the form is
- * looked at.
- * @throws QuorateError `share-undecryptable` when it is none of these.
+ * Returns the binary form of an encrypted OpenPGP message. Accepts binary, armour, base64 or hexadecimal (`keys_base64`
+ * and `keys` in a server's response), alone or as the only message in a mail, line or JSON. Checks only the format.
+ * @throws QuorateError `share-undecryptable` for any other input.
  */
 export function decodePgpMessage(input: Uint8Array): Uint8Array {
   if (isBinaryPgp(input)) return encrypted(Uint8Array.from(input));
@@ -24,7 +23,7 @@ export function decodePgpMessage(input: Uint8Array): Uint8Array {
   if (text.includes(BEGIN)) throw refuse('the OpenPGP message is truncated: its END line is missing');
   if (text.includes('-----BEGIN')) throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
   const bytes = decodeBase64OrHex(text);
-  // A secret of Kubernetes is in base64 once more.
+  // A Kubernetes Secret adds another layer of base64.
   if (bytes !== undefined) return isBinaryPgp(bytes) || !isText(bytes) ? encrypted(bytes) : decodePgpMessage(bytes);
   return onlyRun(text);
 }
@@ -32,8 +31,8 @@ export function decodePgpMessage(input: Uint8Array): Uint8Array {
 const BEGIN = '-----BEGIN PGP MESSAGE-----';
 
 /**
- * Whether this is meant as an encrypted message, in one of the forms that `decodePgpMessage` takes, and not as a share in
- * text, which is shorter than any message. A binary or armoured one can still be damaged.
+ * Reports whether the input looks like an encrypted message for `decodePgpMessage` rather than a plaintext share, which
+ * is shorter than any message. A binary or armoured message may still be corrupt.
  */
 export function isPgpMessage(input: Uint8Array): boolean {
   if (isBinaryPgp(input) || decodeTextLeniently(input).includes(BEGIN)) return true;
@@ -45,7 +44,7 @@ export function isPgpMessage(input: Uint8Array): boolean {
   }
 }
 
-/** The one message behind a label or in JSON, where it may stand in two encodings. */
+/** Extracts the only message from labelled text or JSON, where it may appear in two encodings. */
 function onlyRun(text: string): Uint8Array {
   const found = new Map<string, Uint8Array>();
   for (const [run] of text.matchAll(ENCODED_MESSAGE_PATTERN)) {
@@ -60,7 +59,7 @@ function onlyRun(text: string): Uint8Array {
 
 const isText = (bytes: Uint8Array): boolean => bytes.every((byte) => byte < 0x7f);
 
-/** A message to a public key starts with a session key packet (tag 1), or a marker (tag 10) before it. */
+/** A public-key message starts with a session key packet (tag 1), optionally preceded by a marker (tag 10). */
 function isMessage(bytes: Uint8Array): boolean {
   return (bytes[0] ?? 0) >= 0x80 && [1, 10].includes(readPacketTag(bytes)) && bytes.length >= MIN_MESSAGE_BYTES;
 }

@@ -26,7 +26,7 @@ export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8A
 
 /** Decrypts with an unlocked key. The caller wipes the result. @throws QuorateError `share-undecryptable`. */
 export async function decryptPgpMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
-  // An id of zeros hides the recipient, who may be anybody.
+  // An all-zero key ID hides the recipient, so any key may match.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
   if (!fits)
     throw undecryptable(
@@ -67,8 +67,8 @@ export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
 }
 
 /**
- * The only block of a text, which may have a byte order mark or Windows's line ends; else all of it, for the library to
- * refuse.
+ * Returns the text's only armoured block, without a byte order mark or Windows line endings. Otherwise returns the
+ * whole text, for the library to reject.
  */
 function keyBlock(keyFile: Uint8Array): string {
   const text = decodeTextLeniently(keyFile);
@@ -76,7 +76,7 @@ function keyBlock(keyFile: Uint8Array): string {
   return block === undefined || others.length > 0 ? text : block.text;
 }
 
-/** The library wants the passphrase as a string, which cannot be wiped. */
+/** Unlocks a key. The library takes the passphrase only as a string, which cannot be wiped. */
 async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<PrivateKey> {
   if (key.isDecrypted()) return key;
   if (passphrase === undefined) throw undecryptable('the key file requires a passphrase', 'Enter the passphrase.');

@@ -21,7 +21,10 @@ export function findTerminalDevicePath(): string | undefined {
   return undefined;
 }
 
-/** Whether a calling shell has put standard output into a pipeline or a command substitution. Undefined without `/proc`. */
+/**
+ * Reports whether a calling shell has connected standard output to a pipeline or command substitution. Returns
+ * undefined without `/proc`.
+ */
 export function isStdoutCapturedByShell(): boolean | undefined {
   if (!hasProcfs()) return undefined;
   try {
@@ -37,7 +40,7 @@ export function isStdoutCapturedByShell(): boolean | undefined {
   }
 }
 
-/** Returns the path by which a process reaches the files in a folder that it has open. Only Linux has such paths. */
+/** Returns a path that reaches an open folder through its descriptor. Only Linux has such paths. */
 export function getFolderDescriptorPath(descriptor: number): string | undefined {
   return hasProcfs() ? `/proc/self/fd/${descriptor}` : undefined;
 }

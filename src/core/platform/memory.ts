@@ -1,15 +1,15 @@
 import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { hasProcfs, IS_MACOS, runSystemTool } from './system.ts';
 
-/* The ways in which memory stays off the disk: folders in memory, swap, and core dumps. */
+/* Keeping memory off the disk: in-memory folders, swap and core dumps. */
 
-/** Linux's folder in memory that every user may write to. macOS has none. */
+/** Linux's world-writable in-memory folder. macOS has none. */
 export const SHARED_MEMORY_FOLDER = '/dev/shm';
 
 /** `f_type` of a tmpfs (statfs(2), linux/magic.h). */
 const TMPFS = 0x01021994;
 
-/** Whether the folder is on a tmpfs. Undefined if it does not exist. */
+/** Reports whether the folder is on a tmpfs. Returns undefined if it does not exist. */
 export function isTmpfs(folder: string): boolean | undefined {
   try {
     const { type } = statfsSync(folder);
@@ -31,7 +31,7 @@ export function listSwapDevices(): readonly string[] | undefined {
   }
 }
 
-/** Parses /proc/swaps (proc_swaps(5)). Compressed memory is not a disk. */
+/** Parses /proc/swaps (proc_swaps(5)), ignoring zram devices, which are in memory. */
 export function parseSwaps(text: string): string[] {
   return text
     .split('\n')

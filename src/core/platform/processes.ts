@@ -9,7 +9,7 @@ export interface ProcessEntry {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
-  /** macOS's ps shows no session ID. There, this is the name of the terminal, or without one the process group. */
+  /** The session ID. macOS's ps shows none, so there it is the terminal's name or, failing that, the process group. */
   readonly session: number | string;
   /** The foreground process group of its terminal. */
   readonly foreground: number;
@@ -19,14 +19,14 @@ export interface ProcessEntry {
 
 interface CommandLine {
   readonly pid: number;
-  /** The arguments, each followed by a NUL. ps does not keep their boundaries: from there, they are one argument. */
+  /** The arguments, each followed by a NUL. ps loses argument boundaries, so its output counts as one argument. */
   readonly text: string;
   readonly hasArgument: (argument: string) => boolean;
 }
 
 const PS_COLUMNS = ['pid', 'ppid', 'pgid', 'tpgid', 'tty', 'state', 'lstart'].flatMap((name) => ['-o', `${name}=`]);
 
-/** Returns undefined for a process that has exited, even if its parent has not collected it, or that cannot be seen. */
+/** Returns undefined for a process that has exited (including a zombie) or is not visible. */
 export function readProcess(pid: number | 'self'): ProcessEntry | undefined {
   if (hasProcfs()) return readStat(pid);
   return parsePsOutput(runSystemTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
@@ -35,7 +35,7 @@ export function readProcess(pid: number | 'self'): ProcessEntry | undefined {
 /** Returns undefined if the processes cannot be listed. */
 export function listProcesses(): readonly ProcessEntry[] | undefined {
   if (hasProcfs()) {
-    // A /proc of another PID namespace has other numbers.
+    // A /proc mounted from another PID namespace shows different PIDs.
     return readStat('self')?.pid === process.pid ? listPids().flatMap((pid) => readStat(pid) ?? []) : undefined;
   }
   const entries = parsePsOutput(runSystemTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
@@ -65,7 +65,7 @@ export function readWorkingFolder(pid: number): string | undefined {
   return /^n(.*)$/m.exec(runSystemTool('lsof', ['-a', '-p', String(pid), '-d', 'cwd', '-Fn']) ?? '')?.[1];
 }
 
-/** Identifies the scope in which a PID means one process: this machine since it started, and this container. */
+/** Identifies the scope in which a PID is meaningful: this boot of this machine, and this container. */
 export function getBootAndPidNamespaceId(): string {
   const scope = IS_MACOS
     ? runSystemTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()

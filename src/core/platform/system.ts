@@ -11,7 +11,7 @@ export const HAS_CERTIFICATE_STORE = IS_MACOS || process.platform === 'win32';
 /** The size of `sun_path` without its terminating NUL (unix(7) on Linux, unix(4) on macOS). */
 export const MAX_SOCKET_PATH_BYTES = IS_MACOS ? 103 : 107;
 
-/** The folders in which package managers install shared libraries: Debian, Red Hat, Alpine, and Homebrew's two. */
+/** The folders in which package managers install shared libraries on Debian, Red Hat, Alpine and Homebrew. */
 export const LIBRARY_FOLDERS: readonly string[] = IS_MACOS
   ? ['/opt/homebrew/lib', '/usr/local/lib']
   : [`/usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`, '/usr/lib64', '/usr/lib'];
@@ -19,7 +19,7 @@ export const LIBRARY_FOLDERS: readonly string[] = IS_MACOS
 const TOOL_TIMEOUT_MS = 10_000;
 const MAX_TOOL_OUTPUT_BYTES = 64 << 20;
 
-/** Whether Linux's process file system is mounted. */
+/** Reports whether Linux's /proc is mounted. */
 export function hasProcfs(): boolean {
   return existsSync('/proc/self/stat');
 }
@@ -33,7 +33,7 @@ export function runSystemTool(
   args: readonly string[],
   stdin: number | 'ignore' = 'ignore',
 ): string | undefined {
-  // Not imported, because every command loads this file, and on Linux none gets here.
+  // Loaded lazily: every command loads this file, and on Linux none calls this function.
   const { spawnSync } = process.getBuiltinModule('node:child_process');
   const { status, stdout } = spawnSync(tool, args, {
     // Dates are parsed, and in the C locale the tools would escape the non-ASCII characters of paths.

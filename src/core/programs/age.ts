@@ -11,7 +11,7 @@ export interface AgeRecipients {
   readonly identityFiles: readonly string[];
 }
 
-/** The `age` program (1.0 or later). It asks for passphrases, PINs and touches at the terminal itself. */
+/** The `age` program (1.0 or later). It prompts for passphrases, PINs and touches on the terminal itself. */
 export interface AgeCli {
   /** @returns the armoured file. @throws QuorateError `key-unusable`, and as `SubprocessRunner`. */
   encrypt(plaintext: Secret, recipients: AgeRecipients, signal?: AbortSignal): Promise<Uint8Array>;

@@ -9,14 +9,14 @@ import type { OrphanGuard } from './kill-orphaned-child.ts';
 import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
 export interface ChildJobOptions {
-  /** The program, looked up on its own PATH, and its arguments. Never a line for a shell. */
+  /** The program and its arguments, never a shell command line. The program is looked up on the PATH in `env`. */
   readonly command: readonly string[];
-  /** All that it gets. */
+  /** The complete environment. */
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
-  /** Given on a descriptor, which it may read once; 0 is its standard input. */
+  /** A secret piped to the job on a descriptor (0 is standard input). It can be read once. */
   readonly input?: { readonly descriptor: number; readonly text: Secret };
-  /** Keeps so many bytes of its standard output, in place of passing it on; 0 drops it. */
+  /** Captures up to this many bytes of standard output instead of passing it through; 0 discards it. */
   readonly capture?: number;
   /** Open descriptors above 2 that it inherits under the same numbers. */
   readonly descriptors?: readonly number[];
@@ -24,28 +24,29 @@ export interface ChildJobOptions {
   readonly guard?: OrphanGuard;
 }
 
-/** How a job ended: with a status, or by a signal. */
+/** A job's exit status, or the signal that terminated it. */
 export interface ChildJobExit {
   readonly status: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A program that runs with this one's standard streams. */
+/** A child process that shares quorate's standard streams. */
 export interface ChildJob {
-  /** Passes a signal on; a job that has ended gets none. */
+  /** Forwards a signal, unless the job has exited. */
   kill(signal: NodeJS.Signals): void;
   readonly group: ProcessGroup;
-  /** Resolves when the program itself has ended, whatever it left running. */
+  /** Resolves when the program itself exits, even if its children are still running. */
   readonly ended: Promise<ChildJobExit>;
   /**
-   * What was captured, once all that it started have closed its standard output, or a signal came after its end. Whoever
-   * gets it wipes it.
+   * The captured output. Resolves once the job and its children have closed standard output, or on a signal after the
+   * job's exit. The caller wipes it.
    */
   readonly output?: Promise<Uint8Array>;
 }
 
 /**
- * @throws QuorateError `program-missing`, with the exit status that env(1) has for it: 127 not found, 126 cannot be run.
+ * Starts a job.
+ * @throws QuorateError `program-missing`, with the exit status of env(1): 127 not found, 126 cannot be run.
  */
 export async function startChildJob(request: ChildJobOptions): Promise<ChildJob> {
   const { command, env, cwd, input, capture, descriptors = [], guard } = request;
@@ -73,7 +74,7 @@ export async function startChildJob(request: ChildJobOptions): Promise<ChildJob>
   if (child.pid !== undefined) guard?.watch(detached ? -child.pid : child.pid);
   const output = child.stdout === null ? undefined : captureOutput(child.stdout, capture ?? 0);
   const ended = new Promise<ChildJobExit>((resolve) => {
-    // Not `close`: what it left running in the background may hold the standard streams open.
+    // Not `close`: the job's background processes may hold the standard streams open.
     child.once('exit', (status, signal) => {
       resolve({ status, signal });
     });
@@ -108,7 +109,7 @@ function captureOutput(stream: Readable, limit: number): Promise<Uint8Array> {
   });
 }
 
-/** A job that never reads it, or closes it, is none the worse for it. */
+/** Writes a secret to a job's pipe. The job may ignore or close the pipe without causing an error. */
 function writeSecretToPipe(pipe: Writable | null, text: Secret): void {
   if (pipe === null) return;
   pipe.on('error', () => undefined);

@@ -10,11 +10,14 @@ export interface ExternalPrograms {
   readonly sshKeygen: SshKeygen;
   readonly gpg: GpgCli;
   readonly age: AgeCli;
-  /** The program of a real server, for throwaway clusters. @throws QuorateError `program-missing`. */
+  /**
+   * Finds a server binary, for temporary clusters.
+   * @throws QuorateError `program-missing`.
+   */
   readonly findServer: (server: ServerProgram) => Promise<string>;
 }
 
-/** The adapters, loaded when a command first asks for them. `env` is what programs get their few variables from. */
+/** Loads the program adapters on demand. The programs inherit a few variables from `env`. */
 export async function loadExternalPrograms(env: Environment): Promise<ExternalPrograms> {
   const [{ createSubprocessRunner }, { createSshKeygen }, { createGpgCli }, { createAgeCli }] = await Promise.all([
     import('./run.ts'),

@@ -5,20 +5,22 @@ import { Secret } from '../secret.ts';
 import type { Environment, SubprocessRunner, SubprocessResult } from './run.ts';
 
 export interface GpgOptions {
-  /** Another GnuPG home than the user's own. Its path must be short: its agent's socket is in it. */
+  /** An alternative GnuPG home. Its path must be short, because it contains the agent's socket. */
   readonly home?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The parts of GnuPG (2.2 or later) that quorate uses, with the user's own agent, passphrase prompt and smart cards. */
 export interface GpgCli {
-  /** Whether this is meant as a message for `decrypt`, and not as a share in text; see openpgp/message.ts. */
+  /**
+   * Reports whether the input looks like an encrypted message rather than a plaintext share; see openpgp/message.ts.
+   */
   isMessage(input: Uint8Array): boolean;
   /**
-   * Decrypts a message (in any form that `decodePgpMessage` takes), in memory only. It may take as long as a person
-   * needs to find a card and type a PIN.
-   * @throws QuorateError `share-undecryptable` (no such key here, wrong PIN, card missing, damaged, not protected
-   *   against changes), `cancelled` (by the person or the signal), `program-missing`, `program-failed`.
+   * Decrypts a message (in any form that `decodePgpMessage` accepts) in memory. Has no timeout, because the user may
+   * need to find a card and enter a PIN.
+   * @throws QuorateError `share-undecryptable` (no matching key, wrong PIN, card missing, corrupt, no integrity
+   * protection), `cancelled` (by the user or the signal), `program-missing`, `program-failed`.
    */
   decrypt(message: Uint8Array, options?: GpgOptions): Promise<Secret>;
 }
@@ -39,11 +41,11 @@ const GPG_ERROR = {
   card: [108, 109, 110, 111, 112, 119, 120, 123],
 } as const;
 
-/** gpg through `run`. */
+/** Creates a `GpgCli` that runs gpg through `run`. */
 export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
   const common = (options: GpgOptions): Pick<Parameters<SubprocessRunner>[0], 'program' | 'env' | 'signal'> => ({
     program: PROGRAM,
-    // Its own standard input is not the terminal, so the agent must be told where to ask.
+    // gpg's standard input is not the terminal, so the agent must be told where to prompt.
     env: env['GPG_TTY'] === undefined ? { GPG_TTY: findTerminalDevicePath() } : {},
     signal: options.signal,
   });
@@ -56,7 +58,8 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
     async decrypt(message, options = {}) {
       const result = await run({
         ...common(options),
-        // No --quiet: it would keep back why a key did not work. No --batch: it would forbid the questions for a card. The plaintext goes to our memory, never to a file.
+        // No --quiet: it would hide why a key failed. No --batch: it would forbid smart card prompts. The plaintext
+        // goes to memory, never to a file.
         args: [...home(options), '--no-tty', '--status-fd', '2', '--output', '-', '--decrypt'],
         stdin: decodePgpMessage(message),
         limit: MAX_PLAINTEXT_BYTES,
@@ -75,7 +78,7 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
 
 type StatusLine = readonly [word: string, ...rest: string[]];
 
-/** gpg's lines for programs (doc/DETAILS in its source); the ones for people are in the user's language. */
+/** Parses gpg's machine-readable status lines (doc/DETAILS in its source). Its other messages are localised. */
 function statusLines({ stderr }: SubprocessResult): readonly StatusLine[] {
   return stderr
     .split('\n')
@@ -128,7 +131,7 @@ function failure(status: readonly StatusLine[]): QuorateError {
       'gpg decrypted the message, but found extra data after it',
       'Use the original encrypted file, as the ceremony wrote it.',
     );
-  // DECRYPTION_INFO comes once the session key is known: then the key was right.
+  // DECRYPTION_INFO is printed once the session key is known, so the private key was correct.
   if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
     return undecryptable(
       'the message is damaged, or was modified',

@@ -10,7 +10,7 @@ export class OutputCapture {
     this.#limit = limit;
   }
 
-  /** False when there was no room for all of `chunk`. */
+  /** Appends a chunk. Returns false if it was truncated at the limit. */
   add(chunk: Buffer): boolean {
     const room = this.#limit - this.#size;
     const part = chunk.subarray(0, room);

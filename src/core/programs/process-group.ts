@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { listProcesses, type ProcessEntry, readProcess } from '../platform/processes.ts';
 
-/** Whether this process is in its terminal's foreground, so that Ctrl-C reaches its children directly. */
+/** Reports whether this process is in its terminal's foreground, so that Ctrl-C reaches its children directly. */
 export function isForegroundProcess(): boolean {
   const self = readProcess('self');
   return self !== undefined && self.group === self.foreground;
@@ -77,7 +77,7 @@ export class ProcessGroup {
         ({ pid, parent, group, startTime }) =>
           this.#known.get(pid) === startTime ||
           (pid === this.#leader && this.#isLeaderRunning()) ||
-          // An orphan in a group that the shell created for quorate. The rest of a pipeline has started earlier.
+          // An orphan in the group that the shell created for quorate. Other pipeline members started earlier.
           (group === process.pid && pid !== process.pid && startTime >= this.#startTime && !parents.has(parent)),
       ),
     );

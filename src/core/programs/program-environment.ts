@@ -1,7 +1,7 @@
-/** The logins of `bao` and `vault`. */
+/** The variables that hold credentials for `bao` and `vault`. */
 const TOKENS = /^(?:BAO|VAULT)_(?:TOKEN|WRAPPED_.*|SECRET_ID|.*_PASSWORD)$/;
 const SAVED_VARIABLE_PREFIX = 'QUORATE_KEPT_';
-/** Not a variable of the caller's, but the umask, in octal. */
+/** The caller's umask in octal. Despite the prefix, this is not a saved variable. */
 const UMASK = `${SAVED_VARIABLE_PREFIX}UMASK`;
 /** The caller's open descriptors above 2, separated by spaces. */
 const DESCRIPTORS = `${SAVED_VARIABLE_PREFIX}DESCRIPTORS`;
@@ -9,9 +9,10 @@ const DESCRIPTORS = `${SAVED_VARIABLE_PREFIX}DESCRIPTORS`;
 const DROPPED = `${SAVED_VARIABLE_PREFIX}DROPPED`;
 
 /**
- * The environment of a program that quorate runs for the user: quorate's own, with the variables back that the launcher
- * kept aside, and without a token. @param spent the variables that held what quorate logged in with, which are left out
- * too; where it is undefined, they and the token are kept.
+ * Builds the environment of a program that quorate runs for the user: quorate's own, plus the variables that the
+ * launcher saved, minus Vault credentials.
+ * @param spent the variables that quorate logged in with, which are also removed. If undefined, no credentials are
+ * removed.
  */
 export function buildProgramEnvironment(
   env: Readonly<Record<string, string | undefined>>,
@@ -52,8 +53,8 @@ export function listInheritedDescriptors(
 }
 
 /**
- * Starts a program, at once, with the umask that quorate was started with: the launcher's own keeps what quorate writes
- * from others, and would keep the program's files from them too.
+ * Calls `start` synchronously under the umask that quorate was started with. The launcher's stricter umask protects
+ * quorate's files, and would otherwise also make the program's files private.
  */
 export function withCallerUmask<T>(env: Readonly<Record<string, string | undefined>>, start: () => T): T {
   const kept = env[UMASK] ?? '';

@@ -8,44 +8,47 @@ import { Secret } from '../secret.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface SubprocessRequest {
-  /** A name that is looked up on PATH, or an absolute path. Never a line for a shell. */
+  /** A name to look up on PATH, or an absolute path. Never a shell command line. */
   readonly program: string;
-  /** One element an argument. No secret: everybody on the machine can read them. */
+  /** One element per argument. Must contain no secrets: every local user can read them. */
   readonly args: readonly string[];
-  /** What it reads from standard input; nothing without. */
+  /** The data for standard input. Default: empty. */
   readonly stdin?: Uint8Array | Secret;
-  /** Variables it gets besides the usual few. */
+  /** Variables in addition to the few that are always inherited. */
   readonly env?: Environment;
   readonly cwd?: string;
-  /** Statuses that are no failure; `any` leaves the judgement to the caller. Default: 0 only. */
+  /** The accepted exit statuses; `any` leaves the check to the caller. Default: 0 only. */
   readonly statuses?: readonly number[] | 'any';
-  /** The most bytes it may write to standard output. Default 1 MiB. */
+  /** The maximum size of standard output in bytes. Default 1 MiB. */
   readonly limit?: number;
-  /** Milliseconds until it is ended. Without it, it may take as long as a person needs. */
+  /** Milliseconds until the program is terminated. Default: no limit, for interactive programs. */
   readonly timeout?: number;
   readonly signal?: AbortSignal | undefined;
-  /** Lets its standard error through to the terminal (a prompt to touch a key), and captures none of it. */
+  /** Passes standard error through to the terminal (for a prompt to touch a key) instead of capturing it. */
   readonly showErrors?: boolean;
-  /** What to do when it is missing or fails. */
+  /** The hint to show if the program is missing or fails. */
   readonly hint?: string;
 }
 
 export interface SubprocessResult {
   readonly status: number;
-  /** In memory of its own: who gets it wipes it where it can be secret. */
+  /** A separate allocation, which the caller wipes if it may be secret. */
   readonly stdout: Uint8Array;
-  /** The first 16 KiB, without control characters but newlines. Can quote what the program was given: never print it unread. */
+  /**
+   * The first 16 KiB, without control characters except newlines. May quote the program's input: never print it
+   * unchecked.
+   */
   readonly stderr: string;
 }
 
 /**
- * Runs another program to its end: no shell, arguments as a list, an environment of a few harmless variables.
- * @throws QuorateError `program-missing`, `program-failed` (a status that is not accepted, too much output, too long),
- *   `cancelled` (the signal), `bug` (a variable that must not be passed on). None quotes what it read or wrote.
+ * Runs a program to completion, without a shell and with a minimal environment.
+ * @throws QuorateError `program-missing`, `program-failed` (unaccepted status, output limit, timeout), `cancelled` (the
+ * signal), `bug` (a forbidden variable). No error quotes the program's input or output.
  */
 export type SubprocessRunner = (request: SubprocessRequest) => Promise<SubprocessResult>;
 
-/** What every program gets, where it is set: enough for locales, gpg, ssh-agent and prompts for a passphrase. */
+/** The variables that every program inherits: enough for locales, gpg, ssh-agent and passphrase prompts. */
 const INHERITED_VARIABLES = [
   'PATH',
   'HOME',
@@ -69,12 +72,12 @@ const INHERITED_VARIABLES = [
   'DBUS_SESSION_BUS_ADDRESS',
 ] as const;
 
-/** Never passed on, whoever asks: they change how Node runs, or are themselves the secret. */
+/** Variables that are never passed on, even on request: they change how Node runs, or hold secrets. */
 const FORBIDDEN_VARIABLES = /^NODE_|^LD_|_TOKEN$|^(?:VAULT|BAO)_.*(?:SECRET|PASSWORD|KEY)/;
 
 const MAX_STDERR_BYTES = 16 << 10;
 const MAX_STDOUT_BYTES = 1 << 20;
-/** How long a program that was asked to end may take before it is killed. */
+/** The delay between SIGTERM and SIGKILL. */
 const KILL_GRACE_MS = 2_000;
 
 const INSTALL_HINTS: Readonly<Record<string, string>> = {
@@ -83,7 +86,7 @@ const INSTALL_HINTS: Readonly<Record<string, string>> = {
   'bao': 'Install OpenBao, or set QUORATE_BAO to the path of its binary.',
 };
 
-/** A `SubprocessRunner` whose programs see the named part of `env` only. */
+/** Creates a `SubprocessRunner` whose programs inherit only `INHERITED_VARIABLES` from `env`. */
 export function createSubprocessRunner(env: Environment): SubprocessRunner {
   return async (request) => await run(request, env);
 }
@@ -133,7 +136,7 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
     child.stderr?.on('data', (chunk: Buffer) => {
       errors.add(chunk);
     });
-    // A program may end without reading what it is given (EPIPE); its status says whether that was right.
+    // A program may exit without reading its input (EPIPE); its exit status decides whether it failed.
     child.stdin?.on('error', () => undefined);
     child.stdin?.end(input);
 
@@ -165,7 +168,7 @@ function start(request: SubprocessRequest, env: Record<string, string>): ChildPr
       stdio: ['pipe', 'pipe', request.showErrors === true ? 'inherit' : 'pipe'],
     });
   } catch {
-    // Node quotes the argument that it could not pass on (one with a NUL in it).
+    // Node's error would quote the invalid argument (one that contains a NUL).
     throw failed(request.program, 'could not be started: an argument contains a NUL byte or is too long', request.hint);
   }
 }
@@ -188,7 +191,7 @@ function childEnvironment(env: Environment, named: Environment): Record<string, 
   return result;
 }
 
-/** A copy, so that wiping by the caller while the pipe still drains cannot change what is sent. */
+/** Copies the input, so that the caller can wipe it while the pipe is still draining. */
 function inputBytes(stdin: SubprocessRequest['stdin']): Uint8Array {
   const copy = (bytes: Uint8Array): Uint8Array => {
     const own = Buffer.allocUnsafeSlow(bytes.length);
@@ -217,7 +220,7 @@ function failed(name: string, what: string, hint: string | undefined): QuorateEr
 }
 
 function missing(name: string, code: string | undefined, request: SubprocessRequest): QuorateError {
-  // spawn says ENOENT for a missing folder too, and would blame the program.
+  // spawn also reports ENOENT for a missing working folder, and blames the program.
   const place = request.cwd === undefined || code !== 'ENOENT' ? '' : `, or the folder ${request.cwd} is missing`;
   const what = code === 'ENOENT' ? (isAbsolute(name) ? 'does not exist' : 'is not on PATH') : 'cannot be run';
   const hint = request.hint ?? INSTALL_HINTS[name];

@@ -5,14 +5,16 @@ import { readFileWithLimit } from '../files/files.ts';
 import { UNICODE_SPACES, toUtf8 } from '../text-encoding.ts';
 
 /*
- * ssh-keygen takes files only as OpenSSH writes them: a byte order mark, UTF-16 or a blank from a web page makes a good
- * signature bad. Of such files it gets a clean copy; none of them holds a secret.
+ * ssh-keygen accepts files only as OpenSSH writes them: a byte order mark, UTF-16 or a Unicode space from a web page
+ * makes a valid signature fail. It is given a clean copy of such files, none of which holds a secret.
  */
 
 const SIGNATURE = /-----BEGIN SSH SIGNATURE-----[^]*?-----END SSH SIGNATURE-----/;
 const SSH2 = /^---- BEGIN SSH2 PUBLIC KEY ----$([^]*?)^---- END SSH2 PUBLIC KEY ----$/m;
 
-/** A list of keys: allowed signers, or revoked keys. Names are composed, as quorate gives them to ssh-keygen. */
+/**
+ * Normalises a list of allowed signers or revoked keys. Uses NFC, the form in which quorate passes names to ssh-keygen.
+ */
 export function normaliseSshKeyList(text: string): string {
   return text
     .replaceAll(UNICODE_SPACES, ' ')
@@ -20,14 +22,14 @@ export function normaliseSshKeyList(text: string): string {
     .normalize('NFC');
 }
 
-/** The armoured signature alone, without a mail's quoting and Windows's line ends. */
+/** Extracts the armoured signature, without mail quoting or Windows line endings. */
 export function normaliseSshSignature(text: string): string {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>\s]+/, '').trimEnd());
   const [found] = SIGNATURE.exec(lines.join('\n')) ?? [];
   return found === undefined ? text : `${found}\n`;
 }
 
-/** A public key in one line, also where PuTTY has written it (RFC 4716). */
+/** Converts a public key in PuTTY's format (RFC 4716) to OpenSSH's one-line format. */
 export function normaliseSshPublicKey(text: string): string {
   const lines = text.replaceAll(/\r\n?/g, '\n').replaceAll(/\\\n/g, '');
   const body = SSH2.exec(lines)?.[1]
@@ -35,17 +37,17 @@ export function normaliseSshPublicKey(text: string): string {
     .replaceAll(/\s/g, '');
   if (body === undefined) return text;
   const blob = Buffer.from(body, 'base64');
-  // The key begins with the name of its type, and that with its length.
+  // The key blob starts with the length-prefixed name of its type.
   const type = blob.length < 4 ? '' : blob.subarray(4, 4 + blob.readUInt32BE()).toString('latin1');
   return `${type} ${body}\n`;
 }
 
-/** OpenSSH's, OpenSSL's and PuTTY's private keys: no copy is ever made of them. */
+/** Markers of OpenSSH, OpenSSL and PuTTY private keys, which are never copied. */
 const PRIVATE = ['PRIVATE KEY', 'Private-Lines'];
 
 /**
- * Calls `use` with `path`, or with a copy of what `clean` makes of its text where that is something else. What is no text,
- * cannot be read or is a private key stays as it is: ssh-keygen says what is wrong with it.
+ * Calls `use` with a temporary copy of the file if `clean` changes its text, otherwise with `path`. Binary files,
+ * unreadable files and private keys are passed unchanged, and ssh-keygen reports any problem.
  */
 export async function withNormalisedFile<T>(
   path: string,
@@ -64,9 +66,9 @@ export async function withNormalisedFile<T>(
   }
 }
 
-/** Undefined when the file is fine as it is, or none that could be made so. */
+/** Returns the cleaned text, or undefined if the file needs no cleaning or cannot be cleaned. */
 async function cleaned(path: string, clean: (text: string) => string): Promise<string | undefined> {
-  // A pipe can be read once only.
+  // A pipe can be read only once.
   const isFile = await stat(path).then(
     (found) => found.isFile(),
     () => false,
@@ -92,7 +94,7 @@ function utf8Of(bytes: Uint8Array): Buffer | undefined {
   }
 }
 
-/** What OpenSSH does not take in a private key, whose file it reads itself; undefined when it is none of that. */
+/** Describes an encoding problem that makes OpenSSH reject a private key file. Returns undefined if none is found. */
 export async function diagnoseSshPrivateKey(path: string): Promise<string | undefined> {
   const bytes = await readFileWithLimit(path).catch(() => undefined);
   if (bytes === undefined) return undefined;

@@ -10,18 +10,18 @@ import {
 
 interface SignRequest {
   /**
-   * A private key file, a public key file whose private half an agent (SSH_AUTH_SOCK) holds, or the key file of a
-   * hardware key. ssh-keygen asks for a passphrase or a touch on the terminal itself.
+   * A private key file, the public key file of a key in an agent (SSH_AUTH_SOCK), or the key file of a hardware key.
+   * ssh-keygen prompts for a passphrase or touch on the terminal itself.
    */
   readonly key: string;
-  /** What the signature is for (PROTOCOL.sshsig): one made for one namespace is void in every other. */
+  /** The signature's purpose (PROTOCOL.sshsig). A signature is valid only in its own namespace. */
   readonly namespace: string;
   readonly bytes: Uint8Array;
   readonly signal?: AbortSignal | undefined;
 }
 
 interface VerifyRequest {
-  /** The checker's own file of trusted keys (ssh-keygen(1), ALLOWED SIGNERS). */
+  /** The verifier's file of trusted keys (ssh-keygen(1), ALLOWED SIGNERS). */
   readonly allowedSigners: string;
   /** The principal in that file who must have signed. */
   readonly identity: string;
@@ -29,9 +29,11 @@ interface VerifyRequest {
   /** The armoured signature's file. */
   readonly signature: string;
   readonly bytes: Uint8Array;
-  /** Keys that count no more: a KRL, or public keys (ssh-keygen(1), KEY REVOCATION LISTS). */
+  /** A file of revoked keys: a KRL, or public keys (ssh-keygen(1), KEY REVOCATION LISTS). */
   readonly revokedKeys?: string | undefined;
-  /** When the key must have been valid (`valid-after`, `valid-before` in the checker's file); default: now. */
+  /**
+   * The time at which the key must have been valid (`valid-after`, `valid-before` in `allowedSigners`). Default: now.
+   */
   readonly at?: Date | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -39,42 +41,48 @@ interface VerifyRequest {
 /** `key` is the fingerprint of the key that signed, `SHA256:` and 43 base64 characters. */
 type Verified = { readonly ok: true; readonly key: string } | { readonly ok: false };
 
-/** The parts of ssh-keygen that quorate uses (OpenSSH 8.2 or later; `at` takes 8.7). */
+/** The parts of ssh-keygen that quorate uses (OpenSSH 8.2 or later; `at` requires 8.7). */
 export interface SshKeygen {
   /**
-   * Signs `bytes`; the armoured signature, as `ssh-keygen -Y verify` reads it.
+   * Signs `bytes` and returns the armoured signature, as `ssh-keygen -Y verify` reads it.
    * @throws QuorateError `key-unusable` (no such key, wrong passphrase, no agent), and as `SubprocessRunner`.
    */
   sign(request: SignRequest): Promise<Uint8Array>;
-  /** Whether `identity` signed exactly these bytes. Throws as `SubprocessRunner`, and `file-missing` for `allowedSigners`. */
+  /**
+   * Verifies that `identity` signed exactly these bytes. Throws as `SubprocessRunner`, and `file-missing` for
+   * `allowedSigners`.
+   */
   verify(request: VerifyRequest): Promise<Verified>;
   /**
-   * Whether the signature is one of exactly these bytes by the key that it names, whosever that is: the caller compares
-   * `key` with the fingerprint that it trusts.
+   * Verifies the signature against its embedded key, without checking who owns that key. The caller compares `key` with
+   * a trusted fingerprint.
    */
   check(request: Pick<VerifyRequest, 'namespace' | 'signature' | 'bytes' | 'signal'>): Promise<Verified>;
-  /** The principals that the checker's file has for the key that made `signature`; none when it has none. */
+  /** Returns the principals that `allowedSigners` lists for the signature's key, if any. */
   findPrincipals(request: {
     readonly allowedSigners: string;
     readonly signature: string;
     readonly signal?: AbortSignal | undefined;
   }): Promise<readonly string[]>;
-  /** The fingerprint, `SHA256:...`, of a public or private key file. @throws QuorateError `key-unusable`. */
+  /**
+   * Returns the fingerprint (`SHA256:...`) of a public or private key file.
+   * @throws QuorateError `key-unusable`.
+   */
   fingerprint(key: string, signal?: AbortSignal): Promise<string>;
 }
 
-/** The part that signing needs, which a key in memory can provide too. */
+/** The methods needed for signing, which an in-memory key can also provide. */
 export type SshSigner = Pick<SshKeygen, 'sign' | 'fingerprint'>;
 
 const PROGRAM = 'ssh-keygen';
 const FINGERPRINT = /\bSHA256:[A-Za-z0-9+/]{43}(?![A-Za-z0-9+/])/;
-/** The last words of `Good "NAMESPACE" signature for IDENTITY with TYPE key FINGERPRINT`; identities can hold anything. */
+/** Matches the end of `Good "NAMESPACE" signature for IDENTITY with TYPE key FINGERPRINT`; IDENTITY may be any text. */
 const GOOD = /^Good .* with \S+ key (SHA256:[A-Za-z0-9+/]{43})\n?$/s;
 const ARMOUR = '-----BEGIN SSH SIGNATURE-----\n';
-/** Checking asks nobody anything. */
+/** Verification never prompts, so it can have a timeout. */
 const CHECK_TIMEOUT_MS = 30_000;
 
-/** ssh-keygen through `run`, which is given clean copies of files that other programs have saved; see ssh-files.ts. */
+/** Creates an `SshKeygen` that runs ssh-keygen on normalised copies of its input files; see ssh-files.ts. */
 export function createSshKeygen(run: SubprocessRunner): SshKeygen {
   const stock = stockKeygen(run);
   return {
@@ -139,7 +147,7 @@ function stockKeygen(run: SubprocessRunner): SshKeygen {
         ...(revokedKeys === undefined ? [] : ['-r', revokedKeys]),
         ...(at === undefined ? [] : ['-O', `verify-time=${inUtc(at)}`]),
       ];
-      // It reads times without a zone in the system's.
+      // ssh-keygen reads times without a zone as local time.
       return verified(await check(args, signal, { stdin: bytes, env: { TZ: 'UTC' } }));
     },
 
@@ -174,7 +182,7 @@ function verified({ status, stdout }: SubprocessResult): Verified {
   return key === undefined ? { ok: false } : { ok: true, key };
 }
 
-/** YYYYMMDDHHMMSS. */
+/** Formats a time as YYYYMMDDHHMMSS in UTC. */
 function inUtc(time: Date): string {
   return time.toISOString().slice(0, 19).replaceAll(/[-:T]/g, '');
 }

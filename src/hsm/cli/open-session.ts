@@ -38,7 +38,10 @@ interface TokenValues extends ModuleValues {
   readonly slot?: string;
 }
 
-/** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openPkcs11LibraryInChildProcess`. */
+/**
+ * Opens the library that the options or the environment specify.
+ * @throws QuorateError `usage`, and as `openPkcs11LibraryInChildProcess`.
+ */
 export async function openPkcs11Module(
   context: CommandContext,
   values: ModuleValues,
@@ -59,7 +62,10 @@ export async function openPkcs11Module(
   return createPkcs11Opener(context)(path, { timeout: Number(timeout) * 1000 });
 }
 
-/** The token that the options name. @throws QuorateError `usage`. */
+/**
+ * Parses the options that select an HSM token.
+ * @throws QuorateError `usage`.
+ */
 export function parseTokenSelector({ token: label, serial, slot: text }: TokenValues): HsmTokenSelector {
   const slot = text === undefined ? undefined : parseSlot(text);
   if (slot === undefined && text !== undefined) {
@@ -69,8 +75,8 @@ export function parseTokenSelector({ token: label, serial, slot: text }: TokenVa
 }
 
 /**
- * The user's PIN: from the one source that the options name, else asked for. The caller wipes it.
- * @throws QuorateError `usage`, `terminal-needed`, as the files of secrets are read, and as `validateHsmPin`.
+ * Reads the user PIN from the source that the options specify, or prompts for it. The caller wipes it.
+ * @throws QuorateError `usage`, `terminal-needed`, and as `readSecretFile` and `validateHsmPin`.
  */
 export async function readPinFromOptions(
   context: CommandContext,
@@ -93,7 +99,10 @@ export async function readPinFromOptions(
   return validateHsmPin(held, `descriptor ${descriptor}`);
 }
 
-/** A PIN from a file that only its owner can read. @throws QuorateError as `readSecretFile` and `validateHsmPin`. */
+/**
+ * Reads a PIN from a file that only its owner can read.
+ * @throws QuorateError as `readSecretFile` and `validateHsmPin`.
+ */
 export async function readPinFile(context: CommandContext, file: string): Promise<Secret> {
   const held = await readSecretFile(resolve(context.cwd, file), { form: 'bytes', limit: MAX_PIN_BYTES });
   if (held.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
@@ -105,14 +114,17 @@ export async function readPinFile(context: CommandContext, file: string): Promis
   return validateHsmPin(held, file);
 }
 
-/** A PIN that is typed. @throws QuorateError `terminal-needed`, and as `validateHsmPin`. */
+/**
+ * Prompts for a PIN.
+ * @throws QuorateError `terminal-needed`, and as `validateHsmPin`.
+ */
 export async function promptForPin(context: CommandContext, question: string, instead?: string): Promise<Secret> {
   const held = await context.prompts.secret(question, omitUndefined({ instead }));
   return validateHsmPin(held, 'your input');
 }
 
 /**
- * Opens a session, logged in, for `use`. The token's flags are looked at, with a loud warning, before a PIN is asked for.
+ * Calls `use` with a logged-in session. Checks the HSM token's lockout flags, and warns, before asking for a PIN.
  * @throws QuorateError as `checkPinLockout`, `readPinFromOptions` and `logInToHsmOnce`.
  */
 export async function withHsmSession<T>(
@@ -139,12 +151,13 @@ export async function withHsmSession<T>(
   }
 }
 
-/** What others than owner and group may do. systemd's access list for the unit's user shows as the group's rights. */
+/** The permission bits for other users. systemd's ACL for the unit's user appears in the group bits. */
 const WORLD = 0o007;
 
 /**
- * Reads every byte of a credential that systemd gave to this unit (LoadCredential=, systemd.exec(5)); the caller wipes it.
- * @throws QuorateError `usage` (no credentials here, or no plain name), `file-missing`, `file-mode`, `file-invalid`.
+ * Reads a systemd credential of this unit unchanged (LoadCredential=, systemd.exec(5)). The caller wipes it.
+ * @throws QuorateError `usage` (no credentials folder, or an invalid name), `file-missing`, `file-mode`,
+ * `file-invalid`.
  */
 async function readCredential(env: Readonly<Record<string, string | undefined>>, name: string): Promise<Secret> {
   const folder = env['CREDENTIALS_DIRECTORY'] ?? '';

@@ -5,7 +5,7 @@ export const hsmPinOptions = {
   'last-try': { description: 'try the PIN even if a wrong one would lock the HSM token' },
 } as const;
 
-/** The same, for tokens that open without a PIN too. */
+/** The PIN options, plus --without-pin for HSM tokens that need none. */
 export const hsmLoginOptions = {
   ...hsmPinOptions,
   'without-pin': { description: 'the PIN is entered on the device, or the HSM needs none' },

@@ -37,7 +37,7 @@ const options = {
   'token': {
     value: 'LABEL',
     repeat: true,
-    description: 'HSM token label; repeat with --threshold for several',
+    description: 'HSM token label; for several tokens, repeat it and set --threshold',
   },
   'serial': { value: 'SERIAL', repeat: true, description: 'serial number of the HSM token, if two share a label' },
   'threshold': { value: 'K', description: 'number of HSM tokens required to unseal' },
@@ -64,16 +64,16 @@ const options = {
 
 type Values = OptionValues<typeof options>;
 
-/** What has to be done with a stanza depends on what the seal was before. */
+/** The instructions for applying a stanza, which depend on the server's previous seal. */
 const NEXT_STEPS = [
   'A new server: add this to its configuration, start it, and initialise it:',
   'quorate ceremony new init',
-  'A server with a quorate-kms seal that keeps enough of its HSM tokens to unseal:',
+  'A server with a quorate-kms seal, if you keep at least its threshold of tokens:',
   'replace its stanza on every peer, and restart them one by one, the leader last.',
   'Any other initialised server: run quorate ceremony new migrate-seal',
 ];
 
-/** `quorate hsm config`: the stanzas that seal a server with an HSM, or what is wrong with those it has. */
+/** `quorate hsm config`: generates the stanzas for an HSM seal, or checks an existing configuration. */
 export const command = defineCommand({
   options,
   examples: [
@@ -125,13 +125,13 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   const library = await openPkcs11Module(context, values);
   const tokens: HsmTokenInSealStanza[] = [];
   for (const [index, choice] of choices.entries()) {
-    // By serial too: another token under the same label is then no seal.
+    // Include the serial, so that another HSM token with the same label is not accepted.
     const { label, serial, slot } = await library.findToken(choice);
     tokens.push({
       lib: library.path,
       label,
       ...(server !== 'openbao' || serial === '' ? {} : { serial }),
-      // These servers know no serials.
+      // These servers cannot select by serial.
       ...(server !== 'openbao' && choice.serial !== undefined ? { slot } : {}),
       keyLabel: values.key,
       ...omitUndefined({ keyId }),

@@ -29,10 +29,10 @@ import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } 
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 
-/** ms for a library to start: the plugin gives it no more. */
+/** The time that a library may take to start, the same as in the plugin. */
 const OPEN_TIMEOUT_MS = 10_000;
 
-/** `quorate hsm doctor`: everything between a server and its HSM, looked at in one go; 5 when something is wrong. */
+/** `quorate hsm doctor`: checks everything between a server and its HSM. Exits with 5 on errors. */
 export const command = defineCommand({
   arguments: [{ name: 'CONFIG', description: "the server's configuration file or folder" }],
   options: {
@@ -58,12 +58,12 @@ export const command = defineCommand({
     const server = SERVER_VARIANTS.find((one) => one === values.server) ?? 'openbao';
     const known = buildServerEnvironment(context, values.credentials);
     const config = await loadServerConfig(context, path);
-    // A seal can come from the environment alone.
+    // A seal can be configured by environment variables alone.
     const named = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
     if (named === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
       return withoutSeal(context, config, path);
     const { findings: checked, found } = checkSealConfig(config, server, known);
-    // What follows can take as long as an HSM does not answer.
+    // The following checks block while an HSM is unresponsive.
     if (found.length > 0) {
       context.output.say(
         hasErrorFinding(checked) ? 'The configuration has errors.' : 'The configuration is valid. Checking its HSM ...',
@@ -76,7 +76,7 @@ export const command = defineCommand({
       findings.push(
         warningFinding(
           'user',
-          `the user ${user.name} was checked only for file permissions`,
+          `only the file permissions of ${user.name} were checked; the other checks ran as you`,
           'Run this command as root to perform every check as that user.',
         ),
       );
@@ -86,12 +86,12 @@ export const command = defineCommand({
     const stored =
       raft === undefined ? undefined : await readStoredSealOrWarn(found, resolve(context.cwd, raft), findings);
     const surroundings: DoctorContext = { context, server, known, folder, user, as: isRoot ? user : undefined, stored };
-    /** Faults of tokens that their seal opens without, or of seals that the server opens without. */
+    /** Findings that do not prevent unsealing, because enough other HSM tokens or another seal work. */
     const spared = new Set<Finding>();
     const isAlternative = found.filter(({ seal }) => !seal.disabled).length > 1;
     let opening = 0;
     for (const seal of found) {
-      // A wrong PIN is tried once: another seal may have the same token.
+      // Try a wrong PIN only once: another seal may use the same HSM token.
       if (hasErrorFinding(findings) && !(isAlternative && !hasErrorFinding(checked) && !findings.some(isPinFinding))) {
         if (!isAlternative) spared.clear();
         break;
@@ -107,9 +107,9 @@ export const command = defineCommand({
       if (!hasErrorFinding(seen.filter((one) => !spared.has(one)))) opening += 1;
       else if (isAlternative) for (const one of seen) spared.add(one);
     }
-    // Then no seal is left that opens without them.
+    // No seal works, so no error can be tolerated.
     if (isAlternative && opening === 0) spared.clear();
-    // To this seal, or away from it to unseal shares.
+    // A migration to this seal, or from it to Shamir shares.
     const migrates =
       findings.some(({ code }) => code === SEAL_MIGRATION_FINDING_CODE) ||
       (found.length > 0 && found.every(({ seal }) => seal.disabled));
@@ -137,19 +137,19 @@ interface DoctorContext {
   readonly server: ServerVariant;
   /** The server's environment. */
   readonly known: Readonly<Record<string, string | undefined>>;
-  /** That the server has its plugins in. */
+  /** The server's plugin folder. */
   readonly folder: string | undefined;
   readonly user: VaultServerUnixUser | undefined;
-  /** Whom libraries and plugins are run as. */
+  /** The user to run libraries and plugins as. */
   readonly as: VaultServerUnixUser | undefined;
-  /** What the server has stored under its seal, where that is known. */
+  /** The data that the server has stored under its seal, if known. */
   readonly stored: StoredSealData | undefined;
 }
 
 /**
- * What a server with Raft storage on this machine has stored under its only seal. With several, nobody can tell which
- * of them it is under.
- * @param findings is told where that cannot be read.
+ * Reads the seal-encrypted data from a local server's Raft storage. Returns undefined if there are several seals,
+ * because it is then unknown which one encrypted the data.
+ * @param findings receives a warning if the storage cannot be read.
  */
 async function readStoredSealOrWarn(
   found: readonly ConfiguredHsmSeal[],
@@ -174,9 +174,9 @@ async function readStoredSealOrWarn(
 }
 
 /**
- * A seal from its tokens to its plugin, as the server would use it.
- * @param isWell whether nothing was wrong so far.
- * @returns also those of the findings that are about tokens that the seal opens without.
+ * Checks a seal's HSM tokens and plugin, as the server would use them.
+ * @param isWell whether earlier checks found no error.
+ * @returns the findings, and in `spared` those about HSM tokens that the seal can decrypt without.
  */
 async function checkSeal(
   found: ConfiguredHsmSeal,
@@ -187,7 +187,7 @@ async function checkSeal(
   const { seal, plugin } = found;
   const env = buildPluginEnvironment(plugin, known);
   const { open } = createHsmConnectionContext(context, env, as);
-  // As long as the server's own seal would wait.
+  // Use the same timeouts as the server's seal.
   const patience = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
   const tools: HsmTokenCheckOptions = { env, user, open: (lib, options) => open(lib, { ...patience, ...options }) };
   const isOurs = seal.type === QUORATE_KMS_SEAL_TYPE;
@@ -207,11 +207,11 @@ async function checkSeal(
   const spared = settings.tokens.length - unwell.length >= settings.threshold ? unwell.flat() : [];
   findings.push(...(await checkPluginFile(found, folder, user)));
   if (folder === undefined) return { findings, spared };
-  // Before another is started, for the trial.
+  // Check these before the test starts another plugin process.
   if (plugin?.command !== undefined) findings.push(...checkRunningPlugins(join(folder, plugin.command)));
   const isOpening = !hasErrorFinding(findings.filter((one) => !spared.includes(one)));
   if (isWell && isOpening && findings.some(isPinFinding)) {
-    // The plugin would be the second to try a wrong PIN.
+    // The plugin would try the wrong PIN a second time.
     findings.push(
       warningFinding(
         STORED_KEYS_CHECK,
@@ -230,7 +230,7 @@ async function checkSeal(
   return { findings, spared };
 }
 
-/** A server that people unseal has nothing that could be wrong here, if this is its whole configuration. */
+/** Reports on a server with a Shamir seal. There is nothing to check, provided that the configuration is complete. */
 function withoutSeal({ output }: CommandContext, { hasStorage }: ServerConfig, path: string): ExitStatus {
   if (!hasStorage) {
     throw new QuorateError('document-invalid', `${path} has neither a seal nor a storage stanza`, {
@@ -246,7 +246,7 @@ function withoutSeal({ output }: CommandContext, { hasStorage }: ServerConfig, p
   return EXIT.done;
 }
 
-/** Whether a token may have counted a wrong PIN. */
+/** Reports whether an HSM token may have counted a failed PIN attempt. */
 const isPinFinding = ({ error }: Finding): boolean => error?.startsWith('pin-') === true;
 
 function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
@@ -255,7 +255,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
       warningFinding(
         'seal',
         'the seal has a single HSM token: if that token is lost, the server cannot be unsealed, even with recovery key shares',
-        'Back up the seal key to another HSM, or use several HSM tokens (quorate hsm config --threshold). If you keep this token as one of them, you need a new seal stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
+        'Back up the seal key to another HSM, or use several HSM tokens (quorate hsm config --threshold). Adding HSM tokens to this one needs a new seal stanza and a restart, but no migration. After adding them, run quorate rotate-root-key --auto-unseal and quorate rotate-keyring. Then destroy old snapshots and disks, because this HSM token alone can still decrypt them.',
       ),
     ];
   }
@@ -264,7 +264,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
     warningFinding(
       'seal',
       `the seal needs all of its ${tokens.length} HSM tokens: if one is lost, the server cannot be unsealed`,
-      'Choose a lower threshold. This needs a new stanza and a restart, but no migration.',
+      'Lower the threshold in the seal stanza, and restart the server. No seal migration is needed.',
     ),
   ];
 }

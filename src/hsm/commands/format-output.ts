@@ -1,11 +1,11 @@
 import type { EvaluatedHsmKey } from '../seal-keys.ts';
 
-/** A slot as the vendors' tools show it, either way. */
+/** Formats a slot ID in decimal and hexadecimal, because vendors' tools use either. */
 export function formatSlotId(slot: bigint): string {
   return `${slot.toString()} (0x${slot.toString(16)})`;
 }
 
-/** What a device says of itself is anybody's text. */
+/** Sanitises untrusted text from a device. */
 export function replaceControlCharacters(text: string): string {
   return text.replace(/[\p{C}\u2028\u2029]/gu, '?');
 }

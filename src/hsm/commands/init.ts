@@ -14,7 +14,7 @@ import {
 import { replaceControlCharacters, formatSlotId } from './format-output.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
 
-/** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */
+/** `quorate hsm init`: sets an HSM token's label and PINs, erasing its contents. */
 export const command = defineCommand({
   options: {
     ...hsmTokenOptions,
@@ -75,7 +75,7 @@ export const command = defineCommand({
   },
 });
 
-/** A PIN that is to be set: from a file, or typed twice. */
+/** Reads a PIN from a file or a prompt. A new PIN must be typed twice. */
 async function newPin(
   context: CommandContext,
   file: string | undefined,
@@ -117,15 +117,15 @@ async function newPin(
 
 interface InitOrder {
   readonly label: string;
-  /** Whether an initialised token may be meant. */
+  /** Whether an initialised HSM token may be selected. */
   readonly erase: boolean;
 }
 
 /**
- * The token that is to be initialised; without any choice the first that never was. Nothing on it is changed.
- * @returns also what is seen on it before a login, in words: private objects do not show.
- * @throws QuorateError `hsm-token-in-use` when it is initialised and `erase` was not said, or another token has the
- *   label; `hsm-token-missing`, `hsm-token-ambiguous`.
+ * Selects the HSM token to initialise, by default the first uninitialised one. Changes nothing.
+ * @returns the token, and a description of the objects visible without login, which excludes private ones.
+ * @throws QuorateError `hsm-token-in-use` if it is initialised and `erase` is not set, or another token has the label;
+ * `hsm-token-missing`, `hsm-token-ambiguous`.
  */
 async function prepareToken(
   library: OutOfProcessPkcs11Library,
@@ -146,7 +146,7 @@ async function prepareToken(
     });
   }
   if (!token.flags.initialised) {
-    // Some do not say that they are in use.
+    // Some HSM tokens report being uninitialised while in use.
     const held = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
     if (held === 0) return { token, objects: 'nothing' };
     throw new QuorateError(

@@ -8,7 +8,7 @@ import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
 import { hsmLoginOptions } from '../cli/pin-options.ts';
 import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './format-output.ts';
 
-/** `quorate hsm inspect`: the keys on a token, what each is fit for, and what is wrong with it; 5 when one is unfit. */
+/** `quorate hsm inspect`: lists an HSM token's keys, their uses and problems. Exits with 5 if a key is unsuitable. */
 export const command = defineCommand({
   options: { ...hsmTokenOptions, ...hsmLoginOptions },
   examples: [

@@ -11,7 +11,7 @@ import { quoteShellWord } from '../../core/shell-quote.ts';
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;
 const BITS = { aes: ['128', '192', '256'], rsa: ['2048', '3072', '4096'] } as const;
 
-/** `quorate hsm keygen`: a key for a seal, made on the token and never to leave it. */
+/** `quorate hsm keygen`: generates a non-extractable seal key on an HSM token. */
 export const command = defineCommand({
   options: {
     ...hsmTokenOptions,

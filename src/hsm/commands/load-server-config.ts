@@ -10,11 +10,11 @@ import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** A server's logins, and what changes how Node runs, are no business of a plugin or a library that is tried. */
+/** Variables withheld from plugins and libraries under test: Vault credentials and Node's own settings. */
 const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_(?!HSM_).*(?:TOKEN|SECRET|PASSWORD)|^NODE_/;
 
 /**
- * Reads a server's configuration: a file, or a folder with its .hcl and .json files, as `bao server -config` takes them.
+ * Reads a server's configuration file, or a folder of .hcl and .json files, as `bao server -config` does.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
 export async function loadServerConfig(context: CommandContext, path: string): Promise<ServerConfig> {
@@ -39,12 +39,12 @@ export async function loadServerConfig(context: CommandContext, path: string): P
   return parseServerConfig(files);
 }
 
-/** A server's environment of which nothing is known, not even the folder that its systemd credentials are in. */
+/** Stands in for an unknown server environment, with a dummy folder for its systemd credentials. */
 export const PLACEHOLDER_SERVER_ENV_VARS: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };
 
 /**
- * A server's environment as far as it is known: that of whoever runs this, without logins.
- * @param credentials the folder with the server's systemd credentials, as the option names it.
+ * Approximates the server's environment with the caller's, minus Vault credentials.
+ * @param credentials the folder with the server's systemd credentials, from --credentials.
  */
 export function buildServerEnvironment({ cwd, env }: CommandContext, credentials: string | undefined): Environment {
   const folder = credentials ?? env['CREDENTIALS_DIRECTORY'] ?? '';
@@ -55,8 +55,8 @@ export function buildServerEnvironment({ cwd, env }: CommandContext, credentials
 }
 
 /**
- * Has libraries meet the environment that the plugin has.
- * @param user whom they run as, where whoever runs this is root.
+ * Creates a context that opens libraries in the plugin's environment.
+ * @param user the user to run them as, if quorate runs as root.
  */
 export const createHsmConnectionContext = (
   context: CommandContext,

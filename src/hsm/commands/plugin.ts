@@ -4,7 +4,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { installPlugin, renderPluginStanza } from '../kms/install.ts';
 import { defineCommand } from '../../cli/command.ts';
 
-/** `quorate hsm plugin install`: quorate-kms into a server's plugin folder, and the lines that the server needs. */
+/** `quorate hsm plugin install`: installs quorate-kms in a server's plugin folder, and prints its stanza. */
 export const command = defineCommand({
   arguments: [{ name: 'ACTION', description: 'install' }],
   options: {
@@ -46,10 +46,10 @@ export const command = defineCommand({
     output.say(`      It runs with ${installed.node}.`);
     if (installed.closed !== undefined) {
       output.warn(
-        `${installed.closed} is not accessible to all users. If the server's user cannot access it, choose another Node.js with --node.`,
+        `the path to Node.js includes ${installed.closed}, which is not accessible to all users. If the server's user cannot access it, choose another Node.js with --node.`,
       );
     }
-    // A server does not start with two of them.
+    // A server with two stanzas for the plugin does not start.
     output.say("      Add this plugin stanza to the server's configuration, replacing any older one.");
     if (values.name === undefined)
       output.say('      quorate hsm config also generates it, together with the seal stanza.');

@@ -30,7 +30,7 @@ import type { HsmConnectionContext } from '../open-seal-hsm-token.ts';
 import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
 import { replaceControlCharacters } from './format-output.ts';
 
-/** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
+/** `quorate hsm rotate`: creates a seal's next key, or verifies from snapshots that the server needs no other key. */
 export const command = defineCommand({
   arguments: [{ name: 'CONFIG', description: "the server's configuration file or folder" }],
   options: {
@@ -115,15 +115,18 @@ async function prepare(
       `       key_label = "${label}"`,
       ...(overriding.length === 0
         ? []
-        : ['     and remove these, which would override it:', ...overriding.map((one) => `       ${one}`)]),
+        : [
+            '     and remove these settings, which would override key_label:',
+            ...overriding.map((one) => `       ${one}`),
+          ]),
       '  2. Restart the standbys one by one, then step the leader down and restart it.',
-      '     The new leader re-encrypts the stored keys. Until then, they still need the',
-      '     old key.',
+      '     The new leader re-encrypts the stored keys.',
+      '     Until then, the old key is still needed to unseal.',
       '  3. Take a snapshot, and check it:',
       `       ${getVaultCliName()} operator raft snapshot save now.snap`,
       '       quorate hsm rotate CONFIG --snapshot now.snap',
-      '  4. Keep the old key as long as a snapshot needs it: run the same command with',
-      '     every snapshot that you keep.',
+      '  4. Keep the old key as long as any snapshot needs it.',
+      '     Check each snapshot that you keep with the same command.',
     ],
   );
   return undefined;
@@ -133,7 +136,7 @@ interface SnapshotVerdict {
   readonly file: string;
   readonly blobs: number;
   readonly needs: readonly (SnapshotSealKey & { readonly configured: boolean })[];
-  /** Tokens whose configured key has no share of some blob. */
+  /** HSM tokens whose configured key encrypted no share of at least one blob. */
   readonly without: readonly string[];
 }
 
@@ -178,12 +181,12 @@ async function verifySnapshots(
         `${paint.warn('note')}  token "${replaceControlCharacters(name)}", or its PIN, is not available here: its key was only compared by name`,
     ),
     good
-      ? paint.good('The configured keys are in use, and no others are needed.')
+      ? paint.good('The snapshots use the configured HSM keys, and need no others.')
       : only
         ? paint.bad(
-            "No other keys are needed, but the server's stored keys were encrypted without some of the HSM tokens. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
+            "The snapshots need no old HSM key, but not every HSM token took part in encrypting the server's stored keys. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
           )
-        : paint.bad('Do not destroy any old key: a snapshot needs it, or could not be checked.'),
+        : paint.bad('Do not destroy any old HSM key: a snapshot needs one, or its keys are unknown.'),
   ]);
   return good ? EXIT.done : EXIT.unverified;
 }

@@ -9,7 +9,9 @@ import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
 const DEFAULT_ROUNDS = 10;
 
-/** `quorate hsm test`: whether a key does what a seal will ask of it, and how fast. Changes nothing on the token. */
+/**
+ * `quorate hsm test`: tests and times the operations that a seal needs from a key. Changes nothing on the HSM token.
+ */
 export const command = defineCommand({
   options: {
     ...hsmTokenOptions,

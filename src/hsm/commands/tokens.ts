@@ -7,7 +7,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { pkcs11ModuleOptions, openPkcs11Module } from '../cli/open-session.ts';
 import { replaceControlCharacters, formatSlotId } from './format-output.ts';
 
-/** `quorate hsm tokens`: what a PKCS#11 library sees; without one, which libraries are installed here. */
+/** `quorate hsm tokens`: lists a PKCS#11 library's tokens or, without a library, the installed libraries. */
 export const command = defineCommand({
   options: {
     ...pkcs11ModuleOptions,
@@ -90,7 +90,7 @@ function brokenLines({ slot, message }: UnreadablePkcs11Slot, paint: TextColours
   return [paint.bad('(not responding)'), ...formatTable([['  slot', formatSlotId(slot)]]), `  ${message}`];
 }
 
-/** The state of the PINs in words, and whether it is one to be alarmed by. */
+/** Returns a description of the user PIN's state, and whether to highlight it as a problem. */
 function describePinState({ flags, label }: HsmToken): readonly [string, boolean] {
   if (!flags.initialised) return ['not set yet: run quorate hsm init', false];
   if (flags.errorState) return ['the token is in an error state', true];
@@ -100,8 +100,8 @@ function describePinState({ flags, label }: HsmToken): readonly [string, boolean
   if (flags.userPinCountLow)
     return [`"${replaceControlCharacters(label)}" has had wrong PINs since the last login`, true];
   if (flags.protectedPath) return ['entered on the device', false];
-  if (!flags.userPinSet) return ['not set by the security officer', true];
-  return [flags.userPinToBeChanged ? 'set, but has to be changed' : 'ok, no failed attempts', false];
+  if (!flags.userPinSet) return ['the security officer has not set a user PIN', true];
+  return [flags.userPinToBeChanged ? 'the user PIN is set, but must be changed' : 'ok, no failed attempts', false];
 }
 
 function tokenJson(token: HsmToken): Record<string, unknown> {
@@ -109,7 +109,7 @@ function tokenJson(token: HsmToken): Record<string, unknown> {
   return { ...slotJson(slot), ...rest };
 }
 
-/** A slot's number can be larger than what JSON readers keep whole. */
+/** Encodes a slot ID as strings, because JSON parsers may round large integers. */
 function slotJson(slot: bigint): Record<string, unknown> {
   return { slot: slot.toString(), slotHex: `0x${slot.toString(16)}` };
 }

@@ -7,14 +7,14 @@ import { parseSlot } from '../pkcs11/token.ts';
 import { type HsmKeyReference, type SealMechanism, SEAL_MECHANISMS } from './envelope.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** Where a PIN comes from. Never more of it than that is kept. */
+/** The source of a PIN. A PIN from a file or variable is not kept here. */
 export type PinSource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'environment'; readonly name: string }
   | { readonly kind: 'stanza'; readonly pin: string };
 
 export interface HsmTokenSettings {
-  /** How messages and blobs name it: its label, else `serial X`, else `slot N`. */
+  /** The name used in messages and blobs: the label, else `serial X`, else `slot N`. */
   readonly name: string;
   readonly lib: string;
   readonly label?: string;
@@ -23,45 +23,45 @@ export interface HsmTokenSettings {
   readonly keyLabel?: string;
   /** Hexadecimal, lower case. */
   readonly keyId?: string;
-  /** What the key's type gives when not set. */
+  /** Default: derived from the key's type. */
   readonly mechanism?: SealMechanism;
   readonly oaepHash: OaepHash;
-  /** Whether the token also encrypts with its public key, which else is done here. */
+  /** Whether RSA encryption runs on the HSM token instead of in software. */
   readonly encryptOnToken: boolean;
   readonly pin: PinSource;
   readonly allowExtractable: boolean;
 }
 
-/** A seal: one token, or several of which `threshold` decrypt. */
+/** A seal with one HSM token, or with several of which `threshold` can decrypt. */
 export interface SealSettings {
   readonly tokens: readonly HsmTokenSettings[];
   readonly threshold: number;
-  /** How many tokens an encryption needs; fewer than all makes what can be decrypted with fewer losses. */
+  /** The number of HSM tokens that encryption requires. A blob encrypted with fewer than all tolerates fewer losses. */
   readonly encryptMin: number;
-  /** Seconds that a token has for one operation. */
+  /** The timeout for one HSM token operation, in seconds. */
   readonly timeout: number;
 }
 
-/** `hsm-a/seal`: the token and its key, for messages. */
+/** Formats an HSM token and its key for messages: `hsm-a/seal`. */
 export function formatHsmTokenAndKeyName({ name, keyLabel, keyId }: HsmTokenSettings): string {
   return `${name}/${keyLabel ?? keyId ?? ''}`;
 }
 
-/** `2 of hsm-a/seal, hsm-b/seal`: a seal, for messages. */
+/** Formats a seal for messages: `2 of hsm-a/seal, hsm-b/seal`. */
 export function describeSeal(threshold: number, tokens: readonly HsmTokenSettings[]): string {
   return `${threshold} of ${tokens.map(formatHsmTokenAndKeyName).join(', ')}`;
 }
 
-/** A token that takes part in an encryption, with the key that it has there, where that is known. */
+/** An HSM token that takes part in an encryption, with its key if known. */
 interface Participant {
   readonly settings: HsmTokenSettings;
   readonly key: HsmKeyReference | undefined;
 }
 
 /**
- * The seal's key id, which is how the server notices that what it stored was not made with the seal as it is now: a
- * blob bears the id of the tokens that took part in it, and the server re-encrypts what bears another one than this.
- * So it differs by threshold, tokens and keys, also between two tokens or keys with the same name.
+ * Computes the seal's key ID. Each blob carries the ID of the HSM tokens that encrypted it, and the server re-encrypts
+ * blobs whose ID differs from the current one. The ID therefore depends on the threshold, tokens and keys, and
+ * distinguishes tokens or keys with the same name.
  */
 export function computeSealKeyId(threshold: number, participants: readonly Participant[]): string {
   const keys = participants.map(({ settings: { name, keyLabel, keyId, mechanism }, key }) =>
@@ -80,17 +80,17 @@ export function computeSealKeyId(threshold: number, participants: readonly Parti
   return `${seal} #${digest}`;
 }
 
-/** What a token may be told by: the keys of OpenBao's own PKCS#11 seal, and the PIN's sources. */
+/** The per-token settings: those of OpenBao's own PKCS#11 seal, plus the PIN sources. */
 const TOKEN_KEYS = [
   ...['lib', 'slot', 'token_label', 'serial', 'key_label', 'key_id', 'mechanism', 'rsa_oaep_hash'],
   ...['pin', 'pin_file', 'pin_env', 'allow_extractable', 'disable_software_encryption'],
 ] as const;
 type TokenKey = (typeof TOKEN_KEYS)[number];
 
-/** What is said once for the seal. */
+/** The settings of the seal as a whole. */
 const SEAL_KEYS = ['threshold', 'encrypt_min', 'timeout'] as const;
 
-/** What holds for every token that does not say otherwise; the others name one token, or the key to it. */
+/** The settings that can be shared as defaults for all HSM tokens. The others identify one token or its PIN. */
 const COMMON: ReadonlySet<string> = new Set([
   'lib',
   'key_label',
@@ -101,14 +101,14 @@ const COMMON: ReadonlySet<string> = new Set([
   'disable_software_encryption',
 ]);
 
-/** What the server must not show. */
+/** The settings that the server must not display. */
 export const SENSITIVE_SEAL_SETTINGS = ['pin', ...Array.from({ length: 16 }, (_, index) => `token${index + 1}_pin`)];
 
 const MAX_TOKENS = 16;
 const NUMBERED = /^token([1-9]\d?)_([a-z_]+)$/;
 const DEFAULT_TIMEOUT_SECONDS = 10;
 
-/** As OpenBao's own seal has them: names with or without CKM_, or numbers. */
+/** The mechanism spellings of OpenBao's own seal: names with or without CKM_, or numbers. */
 const MECHANISM_NAMES: Readonly<Record<string, SealMechanism>> = {
   'aes_gcm': 'aes-gcm',
   'rsa_pkcs_oaep': 'rsa-oaep',
@@ -117,13 +117,12 @@ const MECHANISM_NAMES: Readonly<Record<string, SealMechanism>> = {
 };
 
 /**
- * Reads the stanza of a seal.
+ * Parses a seal stanza.
  *
- * One token: the keys of OpenBao's PKCS#11 seal as they stand, and BAO_HSM_LIB, BAO_HSM_PIN and the like, which go
- * before the stanza there. Several: `token1_token_label`, `token1_pin_file`, `token2_...`, counted from 1 without gaps,
- * with `threshold`; `lib`, `key_label`, `key_id`, `mechanism`, `rsa_oaep_hash` and `allow_extractable` without a number
- * hold for every token that has none of its own.
- * @throws QuorateError `document-invalid` with every fault in the message, which names keys and never a PIN.
+ * One HSM token uses the settings of OpenBao's PKCS#11 seal, which BAO_HSM_LIB, BAO_HSM_PIN and similar variables
+ * override, as they do there. Several tokens use `threshold` and `token1_token_label`, `token1_pin_file`, `token2_...`,
+ * numbered from 1 without gaps. The unnumbered settings in `COMMON` are defaults for every token.
+ * @throws QuorateError `document-invalid` with every error in the message, which names settings and never a PIN.
  */
 export function parseSealSettings(
   config: ReadonlyMap<string, string>,
@@ -196,7 +195,7 @@ export function validateSealSettings(
 /** A setting of a seal that comes from its environment. */
 export interface SealSettingFromEnvVariable {
   readonly variable: string;
-  /** What the stanza calls it. */
+  /** The setting's name in the stanza. */
   readonly key: string;
   readonly value: string;
 }
@@ -233,7 +232,7 @@ function severalTokens(
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
 }
 
-/** @param prefix `token1_`, or nothing. */
+/** @param prefix such as `token1_`; empty for a single HSM token. */
 function readToken(
   prefix: string,
   values: ReadonlyMap<string, string>,

@@ -10,19 +10,19 @@ import {
 import type { HsmTokenClient } from './hsm-token-client.ts';
 
 /*
- * The data key over several tokens. With a threshold of 1 every token gets the whole of it, which Shamir's scheme does
- * not do; else each gets a share of it (33 bytes, the last one its x-coordinate).
+ * Splits the data key across HSM tokens. With a threshold of 1, which Shamir's scheme does not support, every token
+ * gets the whole key. Otherwise each gets a share of 33 bytes, the last of which is its x-coordinate.
  */
 
-/** One part of `key` for each of `count` tokens, `threshold` of which make it again. The caller wipes them. */
+/** Splits `key` into one part per HSM token, `threshold` of which reconstruct it. The caller wipes the parts. */
 export async function splitDataKey(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
   if (threshold === 1) return Array.from({ length: count }, () => Uint8Array.from(key));
   return splitSecret(key, count, threshold);
 }
 
 /**
- * Every key that `threshold` of `parts` make, one after the other: with parts that are all as they should be the first
- * is the key, and only who decrypts with it can tell. The caller wipes each.
+ * Yields the candidate key from each subset of `threshold` parts. If all parts are intact the first candidate is
+ * correct, but only decryption can confirm it. The caller wipes each candidate.
  */
 export async function* combineShareSubsetsIntoDataKeys(
   parts: readonly Uint8Array[],
@@ -40,7 +40,7 @@ export async function* combineShareSubsetsIntoDataKeys(
   }
 }
 
-/** Every choice of `count` of `items`, in order. */
+/** Yields every combination of `count` items, in order. */
 function* choices<T>(items: readonly T[], count: number): Generator<T[]> {
   if (count === 0) {
     yield [];
@@ -52,8 +52,8 @@ function* choices<T>(items: readonly T[], count: number): Generator<T[]> {
 }
 
 /**
- * The shares of a blob that may be a token's: the one that bears its name or serial number, else those that belong to
- * no other token of the seal, as after a token was given another name in the configuration.
+ * Returns the shares of a blob that may belong to an HSM token: those with its name or serial number, or else those
+ * that belong to no configured token, as after a rename in the configuration.
  */
 function candidates(
   envelope: SealEnvelope,
@@ -66,7 +66,7 @@ function candidates(
   return envelope.shares.filter((share) => !names.has(share.token));
 }
 
-/** The shares of a blob that bear a token's name or serial number. */
+/** Returns the shares of a blob that carry an HSM token's name or serial number. */
 export function findDataKeySharesForHsmToken(
   { settings: { name, serial } }: HsmTokenClient,
   { shares }: SealEnvelope,
@@ -75,8 +75,9 @@ export function findDataKeySharesForHsmToken(
 }
 
 /**
- * Has a token of the seal decrypt its share of a blob. The caller wipes it.
- * @throws QuorateError `hsm-decryption-failed` when it has none, or none that its key decrypts; what the token said.
+ * Decrypts an HSM token's share of a blob on that token. The caller wipes the result.
+ * @throws QuorateError `hsm-decryption-failed` if the blob has no share that the token's key decrypts; the token's
+ * errors.
  */
 export async function unwrapDataKeyShare(
   token: HsmTokenClient,
@@ -93,10 +94,10 @@ export async function unwrapDataKeyShare(
       last = error;
     }
   }
-  throw last ?? new QuorateError('hsm-decryption-failed', 'this was encrypted without it');
+  throw last ?? new QuorateError('hsm-decryption-failed', 'the stored data has no share for this HSM token');
 }
 
-/** Decrypts a blob's data with decrypted shares; undefined where these, or too few of them, do not make its key. */
+/** Decrypts a blob's data with decrypted shares. Returns undefined if they do not reconstruct its key. */
 export async function decryptWithDataKeyShares(
   parts: readonly Uint8Array[],
   envelope: SealEnvelope,

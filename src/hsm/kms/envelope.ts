@@ -6,8 +6,8 @@ import { OAEP_HASHES, type OaepHash } from '../pkcs11/mechanisms.ts';
 import type { BlobInfo } from './protobuf-messages.ts';
 
 /*
- * What the server stores. docs/format-kms.md describes it for who has to read it without this program; change nothing here that
- * would make a stored blob unreadable.
+ * The format of the blobs that the server stores. docs/format-kms.md specifies it for readers without this program. No
+ * change here may make a stored blob unreadable.
  */
 
 /** The seal's type, which the server stores and compares at every start: it never changes. */
@@ -20,9 +20,9 @@ export const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const CIPHER = 'aes-256-gcm';
 
-/** A key, and where it is. */
+/** Identifies a key and its HSM token. */
 export interface HsmKeyReference {
-  /** The token's serial number, which tells another token under the same name. */
+  /** The HSM token's serial number, which distinguishes tokens with the same name. */
   readonly serial: string;
   /** The key's label and CKA_ID (hexadecimal). */
   readonly key: string;
@@ -38,27 +38,27 @@ export interface HsmEncryptedDataKeyShare extends HsmKeyReference {
   readonly hash?: OaepHash;
   /** AES-GCM only. */
   readonly iv?: Uint8Array;
-  /** With AES-GCM's tag at the end. */
+  /** The ciphertext. With AES-GCM, it ends with the tag. */
   readonly text: Uint8Array;
 }
 
 export interface SealEnvelope {
-  /** How many shares make the data key; with 1 each share is the data key. */
+  /** The number of shares that reconstruct the data key. With 1, each share is the data key. */
   readonly threshold: number;
   readonly shares: readonly HsmEncryptedDataKeyShare[];
   readonly nonce: Uint8Array;
-  /** With the tag at the end. */
+  /** The ciphertext, followed by the tag. */
   readonly data: Uint8Array;
-  /** The list of shares as it stands in the blob: the data is bound to exactly these bytes. */
+  /** The share list as serialised in the blob. The data is bound to exactly these bytes. */
   readonly wrapped: Uint8Array;
 }
 
-/** What a token binds its part to, where its mechanism can (AES-GCM). */
+/** Builds the additional authenticated data for an HSM token's share. Only AES-GCM uses it. */
 export function buildShareAad(threshold: number, token: string, nonce: Uint8Array): Uint8Array {
   return utf8(JSON.stringify([FORMAT, threshold, token, base64(nonce)]));
 }
 
-/** The shares as they are stored. */
+/** Serialises the shares for storage. */
 export function encodeEncryptedDataKeyShares(
   threshold: number,
   shares: readonly HsmEncryptedDataKeyShare[],
@@ -72,19 +72,22 @@ export function encodeEncryptedDataKeyShares(
   return utf8(JSON.stringify({ format: FORMAT, threshold, shares: list }));
 }
 
-/** Encrypts `plaintext` under the data key. @param aad what the server wants bound to it; mostly nothing. */
+/**
+ * Encrypts `plaintext` under the data key.
+ * @param aad the server's additional authenticated data; usually empty.
+ */
 export function encryptData(
   key: Uint8Array,
   plaintext: Uint8Array,
   { nonce, wrapped, aad }: { readonly nonce: Uint8Array; readonly wrapped: Uint8Array; readonly aad: Uint8Array },
 ): Uint8Array {
-  // As a KeyObject, for what else it may be takes Node longer to find out than all the rest.
+  // Pass a KeyObject: Node's type detection for other inputs takes longer than the rest of the encryption.
   const cipher = createCipheriv(CIPHER, createSecretKey(key), nonce);
   cipher.setAAD(dataContext(wrapped, aad));
   return concatBytes([cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** Undoes `encryptData`; undefined when key, data, shares or `aad` are not those of the encryption. */
+/** Reverses `encryptData`. Returns undefined if the key, data, shares or `aad` differ from those of the encryption. */
 export function decryptData(
   key: Uint8Array,
   { nonce, data, wrapped }: SealEnvelope,
@@ -103,19 +106,22 @@ export function decryptData(
   }
 }
 
-/** @throws QuorateError `hsm-decryption-failed` when the blob is another seal's, of a later format, or damaged. */
+/**
+ * Parses a blob.
+ * @throws QuorateError `hsm-decryption-failed` if it is from another seal, in a later format, or corrupt.
+ */
 export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): SealEnvelope {
   const stored = parse(wrappedKey);
   if (stored === undefined) {
     throw new QuorateError(
       'hsm-decryption-failed',
-      `what the server stored was encrypted by another seal, not by quorate-kms${keyId === '' ? '' : ` (its key: ${printable(keyId)})`}: start the server with that seal, and migrate`,
+      `the server's stored data was encrypted by another seal, not by quorate-kms${keyId === '' ? '' : ` (its key: ${printable(keyId)})`}: start the server with that seal, and migrate to quorate-kms`,
     );
   }
   if (stored['format'] !== FORMAT) {
     throw new QuorateError(
       'hsm-decryption-failed',
-      `what the server stored has the format ${printable(stored['format'])}, but this quorate-kms only reads ${FORMAT}: install a newer version`,
+      `the server's stored data has the format ${printable(stored['format'])}, but this quorate-kms only reads ${FORMAT}: install a newer version`,
     );
   }
   const { threshold } = stored;
@@ -153,7 +159,7 @@ function readShare(value: unknown): HsmEncryptedDataKeyShare {
 }
 
 function dataContext(wrapped: Uint8Array, aad: Uint8Array): Uint8Array {
-  // The list's length goes before it, so that nothing can move from one part to the other.
+  // The list is length-prefixed, so that bytes cannot be moved between it and `aad`.
   const length = new Uint8Array(8);
   new DataView(length.buffer).setBigUint64(0, BigInt(wrapped.length));
   return concatBytes([utf8(FORMAT), length, wrapped, aad]);
@@ -175,7 +181,7 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 }
 
 function damaged(): QuorateError {
-  return new QuorateError('hsm-decryption-failed', 'what the server stored is damaged');
+  return new QuorateError('hsm-decryption-failed', "the server's stored data is corrupt");
 }
 
 function printable(value: unknown): string {
@@ -190,7 +196,7 @@ export const SEAL_MECHANISMS = ['aes-gcm', 'rsa-oaep'] as const;
 
 export type SealMechanism = (typeof SEAL_MECHANISMS)[number];
 
-/** The key that a token has used, with the slot that the token is in. */
+/** A key that an HSM token has used, with the token's slot. */
 export interface HsmKeyInSlot extends HsmKeyReference {
   readonly slot: bigint;
 }

@@ -19,12 +19,12 @@ import type { HsmWorkerScript } from './hsm-token-worker.ts';
 interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly log: PluginLogger;
-  /** Told at each change which tokens of any seal are missing. */
+  /** Called whenever the set of missing HSM tokens of any seal changes. */
   readonly tell: (state: SealHealth) => void;
   readonly program: HsmWorkerScript;
-  /** Told where the PINs are, before any library sees one. */
+  /** Called with the PIN sources before any library is loaded, so that the PINs can be withheld from it. */
   readonly keepBack: (pins: readonly PinSource[]) => void;
-  /** The server wants the process to end. */
+  /** Called when the server asks the process to exit. */
   readonly shutdown: () => void;
 }
 
@@ -32,7 +32,7 @@ const EMPTY = new Uint8Array();
 const nothing: GrpcUnaryHandler = () => Promise.resolve(EMPTY.slice());
 const SERVING = 1;
 
-/** Everything that OpenBao 2.7.2 calls of a KMS plugin. */
+/** Creates handlers for every method that OpenBao 2.7.2 calls on a KMS plugin. */
 export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods {
   const seals = new Map<string, HsmSeal>();
   const { log } = surroundings;
@@ -83,10 +83,10 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
           plaintext.fill(0);
         }
       }),
-      // Called by sys/init before any key is stored: an encryption that failed later would leave a server that counts as
-      // initialised and can never be unsealed. (Raft storage is begun by then: its folder has to be emptied.) Nobody else
-      // calls it: OpenBao 2.7.2 does not repeat it to a plugin that replaces one that died. And if it did, nothing would
-      // tell that from the first time, for which such a plugin may be launched too.
+      // Called by sys/init before any key is stored. An encryption that failed later would leave a server that counts
+      // as initialised and can never be unsealed. (Raft storage already exists by then, so its folder must be emptied.)
+      // There is no other caller: OpenBao 2.7.2 does not repeat the call to a plugin restarted after a crash. A repeat
+      // could not be distinguished from the first call, which may also go to a restarted plugin.
       '/pb.Wrapper/Init': wrapper(async (_, seal) => {
         await seal.prove(seal.settings.encryptMin);
         return EMPTY.slice();

@@ -24,24 +24,25 @@ import {
 } from './grpc.ts';
 import { MalformedProtobufError } from '../../core/protobuf.ts';
 
-/** Answers one call: message in, message out. The request is wiped when this settles, the answer once it is sent. */
+/** Handles one unary call. The request is wiped when the promise settles, and the response once it is sent. */
 export type GrpcUnaryHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 export interface GrpcMethods {
   /** By path, such as `/pb.Wrapper/Encrypt`. */
   readonly unary: Readonly<Record<string, GrpcUnaryHandler>>;
-  /** Streams that stay open for as long as the connection, on which nothing is ever said. */
+  /** The paths of streams that stay open for the whole connection and never carry a message. */
   readonly silent: ReadonlySet<string>;
 }
 
 const HEAD = { ':status': 200, 'content-type': GRPC_CONTENT_TYPE };
 const SUCCESS = buildGrpcTrailers(GRPC_OK);
-/** MB that one connection may hold, before Node refuses calls: some large ones at once. */
+/** The memory limit per connection, above which Node refuses calls. Allows several large calls at once. */
 const MAX_SESSION_MEMORY_MB = 256;
 
 /**
- * The plugin's end of the connection: gRPC over TLS, for one client that shows exactly `clientCertificate`. Not
- * listening yet. @param worked is called at each call.
+ * Creates the plugin's gRPC over TLS server, which accepts only the client with `clientCertificate`. Does not start
+ * listening.
+ * @param worked called on each request.
  */
 export function createGrpcServer(
   own: PluginTlsCertificate,
@@ -63,12 +64,12 @@ export function createGrpcServer(
   server.on('session', (session) => {
     sessions.add(session);
     session.on('close', () => sessions.delete(session));
-    // The other end may have gone.
+    // The client may have disconnected.
     session.on('error', () => undefined);
   });
   server.on('stream', (stream, headers) => {
     worked();
-    // The client may have given the call up.
+    // The client may have cancelled the call.
     stream.on('error', () => undefined);
     const path = headers[':path'] ?? '';
     if (!methods.silent.has(path)) {
@@ -108,7 +109,10 @@ async function answer(stream: ServerHttp2Stream, unary: GrpcUnaryHandler | undef
   }
 }
 
-/** All that the client says in a call. @throws GrpcError when that is more than a message can be. */
+/**
+ * Reads a call's whole request body.
+ * @throws GrpcError if it exceeds the message size limit.
+ */
 async function readRequestBody(stream: ServerHttp2Stream): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -125,7 +129,7 @@ async function readRequestBody(stream: ServerHttp2Stream): Promise<Uint8Array> {
   }
 }
 
-/** A call that failed has nothing but trailers, with what else would be the headers before them. */
+/** Sends an error as a trailers-only response, which combines headers and trailers. */
 function refuse(stream: ServerHttp2Stream, error: unknown): void {
   if (stream.destroyed || stream.headersSent) return;
   const { status, message } = asGrpc(error);
@@ -134,7 +138,7 @@ function refuse(stream: ServerHttp2Stream, error: unknown): void {
   if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR);
 }
 
-/** What the server is told. Only messages that this program made itself go out; a surprise is named, not quoted. */
+/** Converts an error for the server. Only quorate's own messages are sent; an unexpected error is named, not quoted. */
 function asGrpc(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedProtobufError) return new GrpcError(GRPC_INVALID_ARGUMENT, error.message);

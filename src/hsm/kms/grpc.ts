@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http2';
 
 /*
- * gRPC over HTTP/2, as far as both ends here need it (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md):
- * one uncompressed message each way, behind a prefix of five bytes, and a status in the trailers.
+ * The subset of gRPC over HTTP/2 that the plugin and its client need: one uncompressed message each way after a
+ * five-byte prefix, and a status in the trailers. See https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
  */
 
 export const GRPC_OK = 0;
@@ -12,15 +12,15 @@ export const GRPC_NOT_FOUND = 5;
 export const GRPC_RESOURCE_EXHAUSTED = 8;
 export const GRPC_UNIMPLEMENTED = 12;
 
-/** gRPC's usual limit of a message. */
+/** gRPC's default message size limit. */
 export const MAX_GRPC_MESSAGE_BYTES = 4 << 20;
 export const GRPC_CONTENT_TYPE = 'application/grpc';
-/** Bytes before a message. */
+/** The length of a message's prefix. */
 export const GRPC_PREFIX_BYTES = 5;
-/** Header lists are small on both sides, and a log line should be. */
+/** The length limit of an error message. Both sides limit header sizes, and the message ends up in a log line. */
 const MESSAGE_CHARACTERS = 4_000;
 
-/** A call that failed. OpenBao shows the bare message when the status is UNKNOWN, else with the status before it. */
+/** A failed call. OpenBao shows only the message for status UNKNOWN, and otherwise prefixes it with the status. */
 export class GrpcError extends Error {
   readonly status: number;
 
@@ -31,7 +31,7 @@ export class GrpcError extends Error {
   }
 }
 
-/** Puts the prefix before a message: not compressed, so many bytes. */
+/** Prefixes a message with the "uncompressed" flag and its length. */
 export function encodeGrpcFrame(message: Uint8Array): Uint8Array {
   const frame = new Uint8Array(GRPC_PREFIX_BYTES + message.length);
   new DataView(frame.buffer).setUint32(1, message.length);
@@ -39,7 +39,10 @@ export function encodeGrpcFrame(message: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** The one message in a body, as a view. @throws GrpcError when the body is anything else. */
+/**
+ * Returns a view of the only message in a body.
+ * @throws GrpcError for any other body.
+ */
 export function decodeGrpcFrame(body: Uint8Array): Uint8Array {
   if (body.length < GRPC_PREFIX_BYTES) throw new GrpcError(GRPC_INVALID_ARGUMENT, 'a message was expected');
   if (body[0] !== 0) throw new GrpcError(GRPC_UNIMPLEMENTED, 'compressed messages are not read here');
@@ -49,7 +52,7 @@ export function decodeGrpcFrame(body: Uint8Array): Uint8Array {
   return body.subarray(GRPC_PREFIX_BYTES);
 }
 
-/** How a call ended, as trailers. */
+/** Builds the trailers that carry a call's status. */
 export function buildGrpcTrailers(status: number, text = ''): Readonly<Record<string, string>> {
   return {
     'grpc-status': status.toString(),
@@ -57,7 +60,7 @@ export function buildGrpcTrailers(status: number, text = ''): Readonly<Record<st
   };
 }
 
-/** The failure that trailers tell of; undefined when the call succeeded. */
+/** Returns the error in a call's trailers, or undefined on success. */
 export function readGrpcError(trailers: IncomingHttpHeaders): GrpcError | undefined {
   const status = Number(trailers['grpc-status'] ?? GRPC_UNKNOWN);
   if (status === GRPC_OK) return undefined;
@@ -65,7 +68,7 @@ export function readGrpcError(trailers: IncomingHttpHeaders): GrpcError | undefi
   return new GrpcError(status, typeof text === 'string' ? decodeURIComponent(text) : '');
 }
 
-/** Printable ASCII stays, but for `%`. */
+/** Percent-encodes `%` and every byte that is not printable ASCII. */
 function percentEncoded(text: string): string {
   return Array.from(new TextEncoder().encode(text), (byte) =>
     byte >= 0x20 && byte <= 0x7e && byte !== 0x25

@@ -1,10 +1,8 @@
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 
-/*
- * How OpenBao launches a plugin and finds it (HashiCorp's go-plugin, protocol 1; observed with OpenBao 2.7.2).
- */
+/* The plugin launch handshake (HashiCorp's go-plugin, protocol 1; observed with OpenBao 2.7.2). */
 
-/** What OpenBao puts into the environment of a KMS plugin, and no other program does. */
+/** The variable by which a KMS plugin recognises that OpenBao launched it. */
 export const PLUGIN_MAGIC_COOKIE = {
   name: 'OPENBAO_KMS_PLUGIN',
   value: '39704a18-7da7-4bda-9a2d-f7c488d70328',
@@ -12,18 +10,18 @@ export const PLUGIN_MAGIC_COOKIE = {
 const PROTOCOL = '1';
 
 interface Launch {
-  /** PEM of the only client that may connect. */
+  /** The PEM certificate of the only client that may connect. */
   readonly clientCertificate: string;
-  /** Where the folder with the socket is made; the system's temporary folder when not given. */
+  /** The parent of the socket's folder. Default: the system's temporary folder. */
   readonly socketParent: string | undefined;
   /** Whether the handshake line has a seventh field. */
   readonly multiplexField: boolean;
 }
 
-/** Why this process was not launched as a plugin, in words for a person; undefined where it was. */
+/** A user-facing explanation of why this process cannot run as a plugin. */
 type NotLaunched = { readonly refusal: string };
 
-/** Reads how the server launched this process. */
+/** Reads the environment variables with which the server launched this process. */
 export function readPluginLaunchVariables(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
   if (env[PLUGIN_MAGIC_COOKIE.name] !== PLUGIN_MAGIC_COOKIE.value) {
     return {
@@ -51,7 +49,7 @@ export function readPluginLaunchVariables(env: Readonly<Record<string, string | 
   };
 }
 
-/** The one line on standard output that tells the server where to connect and whom to trust. */
+/** Formats the line on standard output that tells the server the socket and the certificate to trust. */
 export function formatHandshakeLine(socket: string, certificate: Uint8Array, multiplexField: boolean): string {
   const der = Buffer.from(certificate).toString('base64').replace(/=+$/, '');
   return ['1', PROTOCOL, 'unix', socket, 'grpc', der, ...(multiplexField ? ['false'] : [])].join('|') + '\n';
@@ -63,7 +61,10 @@ export interface PluginHandshake {
   readonly certificate: Uint8Array;
 }
 
-/** Reads a handshake line, as the server does; undefined when it is none of protocol 1 with gRPC over a socket. */
+/**
+ * Parses a handshake line as the server does. Returns undefined unless it is for protocol 1 with gRPC over a Unix
+ * socket.
+ */
 export function readHandshake(line: string): PluginHandshake | undefined {
   const [core, app, network, socket, protocol, certificate] = line.trim().split('|');
   if (core !== '1' || app !== PROTOCOL || network !== 'unix' || protocol !== 'grpc') return undefined;
@@ -71,10 +72,10 @@ export function readHandshake(line: string): PluginHandshake | undefined {
   return { socket, certificate: new Uint8Array(Buffer.from(certificate, 'base64')) };
 }
 
-/** The certificate of one process's life, for the one server that launched it. */
+/** A certificate for the lifetime of one process, trusted only by the server that launched it. */
 export interface PluginTlsCertificate {
   readonly der: Uint8Array;
-  /** PEM, as node:tls takes them. */
+  /** The certificate and key are in PEM, for node:tls. */
   readonly certificate: string;
   readonly key: string;
 }
@@ -99,10 +100,11 @@ const SERVER_AUTH = '2b06010505070301';
 const CLIENT_AUTH = '2b06010505070302';
 
 /**
- * A self-signed certificate for `localhost`: ECDSA P-256, subjectAltName dNSName, extended key usage serverAuth, as
- * OpenBao wants of a plugin (2.7.2: a common name alone is refused, and so is clientAuth alone). It outlives any
- * process, since nobody renews it. Node issues none; a library for X.509 would double the time that the plugin starts in.
- * @param client whether the certificate is for the side that connects, which then has both usages.
+ * Generates a self-signed certificate for `localhost`: ECDSA P-256, subjectAltName dNSName and extended key usage
+ * serverAuth, as OpenBao requires of a plugin (2.7.2 rejects a common name alone, and clientAuth alone). It is never
+ * renewed, so it outlives any process. Encoded by hand, because Node cannot issue certificates and an X.509 library
+ * would double the plugin's start-up time.
+ * @param client whether the certificate is for the connecting side, which gets both usages.
  */
 export function generatePluginCertificate({ client = false, now = new Date() } = {}): PluginTlsCertificate {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -153,7 +155,7 @@ function sequence(...parts: readonly Buffer[]): Buffer {
   return der(SEQUENCE, Buffer.concat(parts));
 }
 
-/** Tag, length, value (X.690). */
+/** Encodes a DER tag, length and value (X.690). */
 function der(tag: number, value: Buffer): Buffer {
   const { length } = value;
   const size =

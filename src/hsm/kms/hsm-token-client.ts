@@ -5,7 +5,7 @@ import { formatHsmTokenAndKeyName, type HsmTokenSettings } from './configuration
 import type { HsmWorkerMethodName, HsmWorkerMethods } from './thread.ts';
 import { HsmTokenWorker, type HsmWorkerScript } from './hsm-token-worker.ts';
 
-/** After these the token is asked once more by a library that was initialised again: it may be back, or be another one. */
+/** Errors that are retried once after reinitialising the library, because the HSM token may be back or replaced. */
 const REINITIALISE_ON_ERRORS = new Set([
   'hsm-session-lost',
   'hsm-token-missing',
@@ -15,30 +15,30 @@ const REINITIALISE_ON_ERRORS = new Set([
   'hsm-decryption-failed',
 ]);
 
-/** Time-outs after which an answer is taken to be lost. */
+/** The number of timeouts after which a response is considered lost. */
 const MAX_SILENT_TIMEOUTS = 3;
 
 /**
- * A token, asked through a thread of its own, so that a library that hangs stops neither the server's other calls nor the
- * other tokens. A thread whose answer is lost is given up, and so is one that would have to end the sessions of others to
- * see its token again: a process takes its place, which can be ended whatever its library does.
+ * A client for one HSM token. It uses a dedicated thread, so that a hanging library blocks neither the server's other
+ * calls nor the other tokens. The thread is replaced by a process, which can always be killed, if a response is lost or
+ * if reinitialising the library would close other threads' sessions.
  */
 export class HsmTokenClient {
   readonly settings: HsmTokenSettings;
-  /** `hsm-a/seal` */
+  /** The HSM token and its key, such as `hsm-a/seal`. */
   readonly name: string;
   readonly #program: HsmWorkerScript;
   readonly #timeout: number;
   readonly #neighbours: LibraryThreads;
   #line: HsmTokenWorker | undefined;
-  /** What asks the token next; a thread is only where it begins. */
+  /** The kind of the next worker. Only the first can be a thread. */
   #kind: 'thread' | 'process' = 'thread';
-  /** Counts how often the library was initialised again, here or by another process. */
+  /** The number of times the library was reinitialised or its worker replaced. */
   #renewals = 0;
   #pins: PinAttemptHistory = createPinAttemptHistory();
   #closed = false;
 
-  /** @param timeout ms for one operation. */
+  /** @param timeout for one operation, in milliseconds. */
   constructor(settings: HsmTokenSettings, program: HsmWorkerScript, timeout: number) {
     this.settings = settings;
     this.name = formatHsmTokenAndKeyName(settings);
@@ -47,14 +47,17 @@ export class HsmTokenClient {
     this.#neighbours = getLibraryThreads(settings.lib);
   }
 
-  /** Loads and initialises the library, no more. @throws QuorateError */
+  /**
+   * Loads and initialises the library, without opening a session.
+   * @throws QuorateError
+   */
   async load(): Promise<void> {
     await this.#neighbours.startInTurn(() => this.#answering().ask('load', {}));
   }
 
   /**
-   * Asks the token; where it may help, once more after the library was initialised again.
-   * @throws QuorateError what the token or its library said; `hsm-failed` when it does not answer in time.
+   * Calls the HSM token. After an error in `REINITIALISE_ON_ERRORS`, reinitialises the library and retries once.
+   * @throws QuorateError from the token or its library; `hsm-failed` on timeout.
    */
   async ask<O extends HsmWorkerMethodName>(
     operation: O,
@@ -66,7 +69,7 @@ export class HsmTokenClient {
       return await line.ask(operation, details);
     } catch (error) {
       if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || line.isMute) throw error;
-      // Somebody else may have done that meanwhile.
+      // A concurrent call may already have reinitialised it.
       if (renewals === this.#renewals) await this.#renew();
       return this.#answering().ask(operation, details);
     }
@@ -77,7 +80,10 @@ export class HsmTokenClient {
     this.#leave();
   }
 
-  /** @throws QuorateError `hsm-failed` while an answer is overdue that may still come. */
+  /**
+   * Returns a responsive worker, starting one if needed.
+   * @throws QuorateError `hsm-failed` while an overdue response may still arrive.
+   */
   #answering(): HsmTokenWorker {
     const silence = this.#line?.silence;
     if (silence !== undefined) {
@@ -90,12 +96,14 @@ export class HsmTokenClient {
     return (this.#line ??= this.#start());
   }
 
-  /** Has the library initialised again, where that disturbs nobody else; else another process is to load it. */
+  /**
+   * Reinitialises the library if no other thread uses it. Otherwise drops the worker, so that a new process loads it.
+   */
   async #renew(): Promise<void> {
     this.#renewals += 1;
     const line = this.#line;
     if (line === undefined) return;
-    // Where that fails, the next answer says why.
+    // If this fails, the next call reports the cause.
     if (line.isProcess || this.#neighbours.areOnly(line)) await line.ask('reinitialise', {}).catch(() => undefined);
     else this.#leave();
   }
@@ -125,8 +133,8 @@ export class HsmTokenClient {
 }
 
 /**
- * The threads of this process that use one PKCS#11 library. It has one state for all of them: who finalises it, as must be
- * done to see tokens that came back, ends the sessions of the others.
+ * The threads of this process that use one PKCS#11 library. They share its state: finalising it, which is needed to see
+ * reconnected HSM tokens, closes the sessions of all of them.
  */
 class LibraryThreads {
   readonly #threads = new Set<object>();
@@ -140,14 +148,14 @@ class LibraryThreads {
     this.#threads.delete(thread);
   }
 
-  /** Whether nobody uses the library but `thread`. */
+  /** Reports whether `thread` is the library's only user. */
   areOnly(thread: object): boolean {
     return this.#threads.size === 1 && this.#threads.has(thread);
   }
 
   /**
-   * Starts the library for one after the other: it need not bear to be initialised by two threads at once, and SoftHSM
-   * does not. Once that hangs (`hsm-failed`) nobody else is kept waiting; each call then starts it where it has to.
+   * Serialises library initialisation, which need not be thread-safe, and is not in SoftHSM. Once an initialisation
+   * hangs (`hsm-failed`), the queued ones fail at once; later calls initialise the library on demand.
    */
   startInTurn<T>(start: () => Promise<T>): Promise<T> {
     const started = this.#starting.then(start);
@@ -161,7 +169,7 @@ class LibraryThreads {
 
 const libraries = new Map<string, LibraryThreads>();
 
-/** Those of the library at `path`. */
+/** Returns the threads that use the library at `path`. */
 function getLibraryThreads(path: string): LibraryThreads {
   const real = resolveLibraryPath(path);
   const found = libraries.get(real) ?? new LibraryThreads();
@@ -173,16 +181,16 @@ function getLibraryThreads(path: string): LibraryThreads {
 let own: string | undefined;
 
 /**
- * Whether a thread of this process may load the library at `path`: the first one only, as it stays until the process ends.
- * Two vendors' libraries bring two copies of the same code, and crash each other, mostly at the end (openCryptoki 3.8
- * beside SoftHSM 2.6).
+ * Reports whether a thread of this process may load the library at `path`. Only the first library may be loaded,
+ * because it stays until the process exits. Two vendors' libraries bring two copies of the same code and crash each
+ * other, mostly at exit (openCryptoki 3.8 with SoftHSM 2.6).
  */
 function isOwnLibrary(path: string): boolean {
   own ??= resolveLibraryPath(path);
   return own === resolveLibraryPath(path);
 }
 
-/** Where a library is, for whoever wants to know whether two paths are one. */
+/** Resolves a library's real path, so that two paths can be compared. */
 export function resolveLibraryPath(path: string): string {
   try {
     return realpathSync(path);

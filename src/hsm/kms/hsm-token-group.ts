@@ -13,22 +13,22 @@ interface TokenFailure {
   readonly code: string;
 }
 
-/** An answer, or why there is none. */
+/** An HSM token's response, or its failure. */
 export type HsmTokenCallResult<T> = HsmTokenCallSuccess<T> | TokenFailure;
 
-/** ms between two looks for a token that is away; the pause doubles from one to the other. */
+/** The first and longest delay between probes of an unavailable HSM token, in milliseconds. It doubles each time. */
 const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
 
 interface Absence {
   readonly failed: TokenFailure;
-  /** The next look for it, where somebody has done without it. */
+  /** The timer of the next probe, set once an operation has skipped the HSM token. */
   timer?: NodeJS.Timeout;
   pause: number;
 }
 
 /**
- * The tokens of a seal. One that is away holds up nobody who can do without it: it is left out, and looked for now and
- * then until it is back.
+ * The HSM tokens of a seal. Operations skip an unavailable token if they can succeed without it, and it is probed
+ * periodically until it is back.
  */
 export class HsmTokenGroup {
   readonly #tokens: readonly HsmTokenClient[];
@@ -45,7 +45,7 @@ export class HsmTokenGroup {
     return Promise.all(this.#tokens.map((token, index) => this.#ask(token, () => ask(token, index))));
   }
 
-  /** Asks the tokens that are there, and the others only where fewer than `needed` of those have answered. */
+  /** Calls the available HSM tokens, and the others only if fewer than `needed` succeed. */
   async ask<T>(
     ask: (token: HsmTokenClient, index: number) => Promise<T>,
     needed: number,
@@ -69,7 +69,10 @@ export class HsmTokenGroup {
     );
   }
 
-  /** @throws QuorateError `not-ready` when fewer than `needed` tokens have answered. */
+  /**
+   * Returns the successful results.
+   * @throws QuorateError `not-ready` if there are fewer than `needed`.
+   */
   enough<T>(answers: readonly HsmTokenCallResult<T>[], needed: number, what: string): HsmTokenCallSuccess<T>[] {
     const good = answers.filter((answer) => 'value' in answer);
     if (good.length >= needed) return good;
@@ -123,7 +126,7 @@ export class HsmTokenGroup {
   }
 }
 
-/** `hsm-a/seal: why; hsm-b/seal: why` of those that failed. */
+/** Lists the failures as `hsm-a/seal: reason; hsm-b/seal: reason`. */
 export function describeHsmTokenFailures(answers: readonly HsmTokenCallResult<unknown>[]): string {
   return answers.flatMap((answer) => ('why' in answer ? [`${answer.token.name}: ${answer.why}`] : [])).join('; ');
 }

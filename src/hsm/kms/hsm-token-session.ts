@@ -11,12 +11,12 @@ import { readPin } from './pin.ts';
 import type { HsmTokenSettings } from './configuration.ts';
 import { RSA_PUBLIC_EXPONENT } from '../pkcs11/generate-keys.ts';
 
-/** What may be gone at a second try, with a new session. All else would only be the same again. */
+/** Errors that a retry with a new session may fix. All others would recur. */
 const TRANSIENT = new Set([
   ...['hsm-session-lost', 'hsm-token-missing', 'hsm-failed', 'hsm-key-missing', 'hsm-decryption-failed'],
 ]);
 
-/** A library that other processes start at the same moment may refuse once. */
+/** Opens a library, retrying once: it may fail while other processes initialise it at the same time. */
 function started(path: string): Pkcs11Library {
   try {
     return openPkcs11Library(path);
@@ -33,8 +33,9 @@ interface Opened {
 }
 
 /**
- * One token of a seal: finds it, logs in, finds its key, and holds that until something fails. All calls block, so this
- * runs in a thread of its own. Every method throws QuorateError; after a failure that may pass it has tried twice.
+ * A session with one HSM token of a seal. Finds the token, logs in, finds its key, and caches these until a failure.
+ * All calls block, so this runs in a dedicated thread. Methods throw QuorateError, and retry once after a transient
+ * error.
  */
 export class HsmTokenSession {
   readonly #settings: HsmTokenSettings;
@@ -43,7 +44,7 @@ export class HsmTokenSession {
   #library: Pkcs11Library | undefined;
   #opened: Opened | undefined;
   readonly #keys = new Map<string, SealKey>();
-  /** Those that have been seen to decrypt what they encrypted. */
+  /** The keys that have passed a round trip. */
   readonly #proven = new Set<SealKey>();
 
   constructor(settings: HsmTokenSettings, env: Readonly<Record<string, string | undefined>>, pins: PinLockoutGuard) {
@@ -52,12 +53,15 @@ export class HsmTokenSession {
     this.#pins = pins;
   }
 
-  /** Loads and initialises the library, no more. @throws QuorateError `hsm-library-invalid`. */
+  /**
+   * Loads and initialises the library, without opening a session.
+   * @throws QuorateError `hsm-library-invalid`.
+   */
   load(): void {
     this.#library ??= started(this.#settings.lib);
   }
 
-  /** Has the token encrypt its part of a data key, with a key that has been seen to decrypt. */
+  /** Encrypts the HSM token's part of a data key, with a key that has passed a round trip. */
   wrap(part: Uint8Array, context: Uint8Array): HsmEncryptedDataKeyShare & HsmKeyInSlot {
     return this.#twice(() => {
       const opened = this.#open();
@@ -71,7 +75,10 @@ export class HsmTokenSession {
     });
   }
 
-  /** Has the token decrypt what `wrap` made, by the key that made it, else by the configured one. The caller wipes. */
+  /**
+   * Decrypts a share with the key that encrypted it or, if that is missing, the configured key. The caller wipes the
+   * result.
+   */
   unwrap(share: HsmEncryptedDataKeyShare, context: Uint8Array): Uint8Array {
     return this.#twice(() => {
       const { session, serial } = this.#open();
@@ -82,16 +89,19 @@ export class HsmTokenSession {
         if (!isQuorateError(error, 'hsm-decryption-failed')) throw error;
         const other =
           serial !== share.serial
-            ? `this token has the serial number ${serial}, but the one that encrypted it had ${share.serial}`
+            ? `this token has the serial number ${serial}, but the token that encrypted the data had ${share.serial}`
             : key.id !== share.id
-              ? `it was encrypted with the key "${share.key}" (id ${share.id}), which is no longer on the token`
-              : 'another key now has its name, or what the server stored was modified';
-        throw new QuorateError('hsm-decryption-failed', `its key cannot decrypt this: ${other}`);
+              ? `the data was encrypted with the key "${share.key}" (id ${share.id}), which is no longer on the token`
+              : 'the key was replaced by another with the same name, or the data was modified';
+        throw new QuorateError(
+          'hsm-decryption-failed',
+          `the HSM key cannot decrypt the server's stored data: ${other}`,
+        );
       }
     });
   }
 
-  /** A full round trip with the configured key. */
+  /** Runs a full round trip with the configured key. */
   prove(): HsmKeyInSlot {
     return this.#twice(() => {
       const opened = this.#open();
@@ -103,7 +113,7 @@ export class HsmTokenSession {
     });
   }
 
-  /** Lets go of the session and all that depends on it, as everybody must before a library is initialised again. */
+  /** Closes the session and drops its cached keys. Every user of a library must do this before it is reinitialised. */
   release(): void {
     this.#opened?.session.close();
     this.#opened = undefined;
@@ -111,7 +121,7 @@ export class HsmTokenSession {
     this.#proven.clear();
   }
 
-  /** Initialises the library again, so that it sees tokens that came back. */
+  /** Reinitialises the library, so that it sees reconnected HSM tokens. */
   reinitialise(): void {
     this.release();
     if (this.#library === undefined) this.load();
@@ -138,7 +148,7 @@ export class HsmTokenSession {
     if (!flags.initialised) throw new QuorateError('hsm-token-uninitialised', 'the token was never initialised');
     const session = library.openSession(token);
     try {
-      // Some hide their keys until a login without saying that they want one.
+      // Some HSM tokens hide their keys before login without setting the login-required flag.
       if (flags.loginRequired || flags.userPinSet) {
         if (flags.userPinLocked)
           throw new QuorateError('pin-locked', 'the PIN is locked, so quorate-kms did not log in');
@@ -158,7 +168,7 @@ export class HsmTokenSession {
     return this.#opened;
   }
 
-  /** Tries a PIN: what the token refused is not tried again until the PIN's source gives another. */
+  /** Logs in. A PIN that the HSM token rejected is not retried; its source must supply a different one. */
   #login(session: Pkcs11Session, library: Pkcs11Library, token: HsmToken): void {
     const pin = readPin(this.#settings.pin, this.#env);
     try {
@@ -180,7 +190,7 @@ export class HsmTokenSession {
     return this.#find(session, { label: keyLabel, id: keyId, mechanism });
   }
 
-  /** The key that a share names, so that a seal decrypts with the old key after a new one was configured. */
+  /** Finds the key that a share names, so that a seal still decrypts with the old key after a new one is configured. */
   #keyOf(session: Pkcs11Session, { key, id, mechanism }: HsmEncryptedDataKeyShare): SealKey {
     try {
       return this.#find(session, { label: key, id: id === '' ? undefined : id, mechanism });
@@ -234,7 +244,7 @@ function encrypt(
   if (onToken === undefined) {
     throw new QuorateError(
       'hsm-key-missing',
-      'the public key of the RSA key is not on the token, but disable_software_encryption needs it',
+      'disable_software_encryption needs the RSA public key, which is not on the HSM token',
     );
   }
   return { hash: oaepHash, text: session.encryptOaep(onToken, part, oaepHash, { onToken: true }) };
@@ -252,16 +262,16 @@ function decrypt(
   return session.decryptOaep(key.decrypt, text, hash ?? 'sha256');
 }
 
-/** A key that seals: one AES key, or an RSA pair. */
+/** A seal key: an AES key or an RSA pair. */
 interface SealKey {
   readonly mechanism: SealMechanism;
   /** CKA_ID, hexadecimal. */
   readonly id: string;
   readonly decrypt: Pkcs11KeyInfo;
-  /** Of an RSA pair. */
+  /** The public key of an RSA pair. */
   readonly public?: {
     readonly key: KeyObject;
-    /** Where it is on the token too. */
+    /** The public key object on the HSM token, if there is one. */
     readonly onToken: Pkcs11KeyInfo | undefined;
   };
 }
@@ -274,8 +284,8 @@ interface KeyChoice {
 }
 
 /**
- * The one key that is meant, after a look at its attributes.
- * @param allowExtractable accept a key whose value can be had from the token.
+ * Finds the only matching key and checks its attributes.
+ * @param allowExtractable accept a key whose value can be read from the HSM token.
  * @throws QuorateError `hsm-key-missing`, `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session's methods.
  */
 function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeyChoice, allowExtractable: boolean): SealKey {
@@ -311,7 +321,7 @@ function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boo
     throw new QuorateError('hsm-key-unfit', 'the key is not allowed to encrypt and decrypt (CKA_ENCRYPT, CKA_DECRYPT)');
   }
   if (allowExtractable) return;
-  // A token that does not tell is not believed. What it calls not sensitive, and gives to nobody, is kept all the same.
+  // An unknown CKA_EXTRACTABLE counts as extractable. A non-sensitive key is accepted if its value cannot be read.
   const wrong =
     flags.extractable !== false
       ? 'extractable'
@@ -325,7 +335,10 @@ function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boo
   );
 }
 
-/** The public half, of which a private key tells the modulus and mostly the exponent; a wrong one would not pass its trial. */
+/**
+ * Derives the public key from the private key's modulus and, if readable, its exponent. A wrong exponent would fail the
+ * round trip.
+ */
 function publicOf(
   session: Pkcs11Session,
   key: Pkcs11KeyInfo,

@@ -11,30 +11,30 @@ import type {
   HsmWorkerStartupData,
 } from './thread.ts';
 
-/** ms for the first answer, which takes a thread to start, and a library to load. */
+/** The minimum timeout for the first response, which includes starting a thread and loading the library. */
 const LOAD_TIMEOUT_MS = 10_000;
 
 export interface HsmWorkerScript {
-  /** JavaScript. */
+  /** Returns the worker's JavaScript source. */
   readonly threadCode: () => string;
-  /** The compiled addon, ready to be loaded, until `done`. */
+  /** Unpacks the compiled addon, which can be loaded until `done` is called. */
   readonly unpackAddon: () => { readonly path: string; readonly done: () => void };
 }
 
 interface Waiting {
   readonly settle: (reply: HsmWorkerReply) => void;
   readonly giveUp: () => void;
-  /** When, in ms since 1970; never again once that has been done. */
+  /** The deadline in milliseconds since 1970; Infinity after `giveUp` has been called. */
   limit: number;
 }
 
 interface LineEvents {
-  /** What is known of the PINs has changed. */
+  /** Called when the PIN attempt history changes. */
   readonly learnt: (pins: PinAttemptHistory) => void;
   readonly ended: () => void;
 }
 
-/** A thread or process that asks one token: requests, each with a time-out, and their answers. */
+/** A thread or process that serves one HSM token. Each request has a timeout. */
 export class HsmTokenWorker {
   readonly isProcess: boolean;
   readonly #host: TokenHost;
@@ -45,10 +45,10 @@ export class HsmTokenWorker {
   #silentSince: number | undefined;
   #hasEnded = false;
   #timer: NodeJS.Timeout | undefined;
-  /** When that fires. */
+  /** The time at which the timer fires. */
   #watched = Infinity;
 
-  /** @param timeout ms for one operation. */
+  /** @param timeout for one operation, in milliseconds. */
   constructor(
     kind: 'thread' | 'process',
     program: HsmWorkerScript,
@@ -82,17 +82,20 @@ export class HsmTokenWorker {
     );
   }
 
-  /** For how many ms an answer is overdue; undefined where none is. */
+  /** Milliseconds since an overdue request was sent; undefined if none is overdue. */
   get silence(): number | undefined {
     return this.#silentSince === undefined ? undefined : Date.now() - this.#silentSince;
   }
 
-  /** Whether there is no use in asking it again now. */
+  /** Whether the worker has exited or hangs, so that another request would be pointless. */
   get isMute(): boolean {
     return this.#hasEnded || this.#silentSince !== undefined;
   }
 
-  /** @throws QuorateError what the token or its library said; `hsm-failed` when there is no answer in time. */
+  /**
+   * Sends a request.
+   * @throws QuorateError from the HSM token or its library; `hsm-failed` on timeout.
+   */
   ask<O extends HsmWorkerMethodName>(
     operation: O,
     details: HsmWorkerMethods[O]['ask'],
@@ -118,14 +121,16 @@ export class HsmTokenWorker {
     });
   }
 
-  /** Lets go of the session, where that still can be done, and ends. */
+  /** Releases the session, unless the worker hangs, and terminates the worker. */
   async end(): Promise<void> {
     if (this.#silentSince === undefined) await this.ask('release', {}).catch(() => undefined);
     clearTimeout(this.#timer);
     this.#host.end(this.#silentSince !== undefined);
   }
 
-  /** Sees to it that whoever waits until `limit` is given up then: one timer for all, as most are answered long before. */
+  /**
+   * Ensures that the timeout timer fires by `limit`. All requests share one timer, because most finish long before it.
+   */
   #watchUntil(limit: number): void {
     if (limit >= this.#watched) return;
     clearTimeout(this.#timer);
@@ -148,14 +153,20 @@ export class HsmTokenWorker {
   }
 }
 
-/** What runs the program of one token: a thread of this process, or a thread of a process of its own. */
+/** The host of one HSM token's worker: a thread in this process or in a child process. */
 interface TokenHost {
   post(request: HsmWorkerRequest): void;
-  /** Ends it at once; a thread that hangs in its library, when that comes back, if ever. @param hangs whether it does. */
+  /**
+   * Terminates the host. A thread that hangs in its library exits only if that call returns.
+   * @param hangs whether the worker hangs.
+   */
   end(hangs: boolean): void;
 }
 
-/** @param said is given each message. @param ended is called once, when it has ended, by itself or not. */
+/**
+ * @param said called with each message.
+ * @param ended called once when the host exits, for any reason.
+ */
 type Start = (
   code: string,
   data: HsmWorkerStartupData,
@@ -163,13 +174,13 @@ type Start = (
   ended: () => void,
 ) => TokenHost;
 
-/** Threads hold little; the bounds keep their heaps from growing to what a server's worker would be allowed. */
+/** Threads hold little data. These limits keep their heaps well below the defaults, which suit a server's workers. */
 const HEAP = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 32, stackSizeMb: 2 };
 
-/** Those that have not ended, and whether it is of use to wait until they do. */
+/** The live threads, and whether each can be expected to exit. */
 const threads = new Map<Worker, 'works' | 'hangs'>();
 
-/** What would hold up the end of the process: a thread that hangs in its library may never end. */
+/** Reports whether threads would delay the process's exit. A thread that hangs in its library may never exit. */
 export function readWorkerThreadState(): 'none' | 'some' | 'hanging' {
   if (threads.size === 0) return 'none';
   return [...threads.values()].includes('works') ? 'some' : 'hanging';
@@ -179,15 +190,18 @@ function workerOptions(workerData: HsmWorkerStartupData): WorkerOptions {
   return { eval: true, workerData, resourceLimits: HEAP, trackUnmanagedFds: false };
 }
 
-/** Takes little memory and time, but cannot be ended while it hangs. @param code the program. */
+/**
+ * Starts a worker thread, which is cheap but cannot be terminated while it hangs.
+ * @param code the worker's source.
+ */
 const startThread: Start = (code, data, said, ended) => {
-  // Loaded only now: the server waits for the handshake, and for this it does not.
+  // Loaded lazily, so that it does not delay the handshake, which the server waits for.
   const { Worker } = process.getBuiltinModule('node:worker_threads');
   const worker = new Worker(code, workerOptions(data));
   threads.set(worker, 'works');
   worker.unref();
   worker.on('message', said);
-  // It ends then, which is what counts.
+  // An error is followed by the exit event, which is handled below.
   worker.on('error', () => undefined);
   worker.on('exit', () => {
     threads.delete(worker);
@@ -205,7 +219,7 @@ const startThread: Start = (code, data, said, ended) => {
 };
 
 /**
- * All that the process does itself is to pass messages on, so that it can end when this one does, even while its thread
+ * The child's main thread only relays messages, so that it can exit with this process even while its worker thread
  * hangs in the library.
  */
 const RELAY_SCRIPT = `
@@ -218,7 +232,7 @@ const RELAY_SCRIPT = `
     process.on('message', (request) => worker.postMessage(request));
   });`;
 
-/** The same in a process of its own, with the library as it is when it has just been loaded. */
+/** Starts the worker in a child process, which loads a fresh copy of the library. */
 const startProcess: Start = (code, data, said, ended) => {
   const { spawn } = process.getBuiltinModule('node:child_process');
   const flags = process.execArgv.slice(0, process.execArgv.indexOf('-e'));
@@ -233,7 +247,7 @@ const startProcess: Start = (code, data, said, ended) => {
     over = true;
     ended();
   };
-  // It cannot be started, or not be reached any more.
+  // The child could not be started, or is no longer reachable.
   child.on('error', end);
   child.on('exit', end);
   const send = (message: object): void => {

@@ -1,12 +1,12 @@
-/** ms without a call; a server that starts may pause for some seconds between two. */
+/** The time without a call that counts as idle. A starting server may pause for a few seconds between calls. */
 const IDLE_DELAY_MS = 5_000;
-/** Bytes that have to have come since the last time: a health check makes less, and to collect takes longer than it does. */
+/** The heap growth that triggers a collection. A health check allocates less, and is faster than a collection. */
 const MIN_HEAP_GROWTH_BYTES = 1 << 20;
 
 /**
- * Node lets garbage lie until its heap is full, and a seal is asked a few times at the server's start, then once in
- * minutes: most of what its threads hold would be the garbage of their start. So each collects when it rests.
- * @returns what is to be called whenever there was something to do.
+ * Collects garbage whenever the thread is idle. Node waits until its heap is full, and a seal is called a few times at
+ * the server's start and then only every few minutes, so its threads would mostly hold start-up garbage.
+ * @returns a function to call on each activity.
  */
 export function collectGarbageWhenIdle(): () => void {
   const v8 = process.getBuiltinModule('node:v8');
@@ -26,8 +26,9 @@ export function collectGarbageWhenIdle(): () => void {
 }
 
 /**
- * V8's own collector, which Node shows only when told. It is told now, as at the start it would cost more time than all else
- * (see bin/build-kms.ts). What is left is put close together, and code that ran only at the start is forgotten.
+ * Returns V8's garbage collector, which Node exposes only with a flag. The flags are set here because at start-up they
+ * would cost more time than everything else (see bin/build-kms.ts). They also compact the heap and drop start-up
+ * bytecode.
  */
 function collector(): () => void {
   const [v8, vm] = [process.getBuiltinModule('node:v8'), process.getBuiltinModule('node:vm')];

@@ -8,45 +8,45 @@ import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './plugin-bundle.ts';
 
-/** The name of the plugin's file, in a package as in a plugin folder. */
+/** The plugin's file name, both in the package and in a plugin folder. */
 export const PLUGIN_FILE_NAME = 'quorate-kms';
-/** Where the build leaves room for the path of a Node. */
+/** The placeholder that the build leaves for the path of Node.js. */
 const NODE_MARK = '@NODE@';
 const TEMPLATE = join(PACKAGE_FOLDER, 'dist', 'kms', PLUGIN_FILE_NAME);
 const OTHERS_WRITE = 0o022;
 const OTHERS_EXECUTE = 0o001;
-/** ms for the plugin to start and load its addon. */
+/** The time that the plugin may take to start and load its addon. */
 const SELF_TEST_TIMEOUT_MS = 30_000;
-/** sh takes the path between single quotes, and the script is one line. */
+/** The path is inserted between single quotes in a one-line sh script. */
 const PLAIN_PATH = /^[\w@%+=:,./ -]+$/;
 
 interface InstallOptions {
   /** The server's plugin_directory. */
   readonly folder: string;
-  /** The Node that is to run it. */
+  /** The Node.js binary that runs the plugin. */
   readonly node: string;
-  /** The file's name; what the stanza calls `command`. */
+  /** The file name, which is the stanza's `command`. */
   readonly name?: string;
-  /** Whether another file of that name may go. */
+  /** Whether to overwrite a different file with that name. */
   readonly replace?: boolean;
 }
 
 export interface InstalledPlugin {
   readonly path: string;
-  /** Hexadecimal, of the whole file. */
+  /** The hexadecimal digest of the whole file. */
   readonly sha256: string;
   readonly node: string;
-  /** What not every user may enter on the way to that Node, or the file itself; the server's user may need to. */
+  /** The first component of the Node.js path that is not world-executable, and may block the server's user. */
   readonly closed?: string;
-  /** Whether the very same file was there already. */
+  /** Whether an identical file was already installed. */
   readonly unchanged: boolean;
 }
 
 /**
- * Puts the plugin into a server's plugin folder: one file, mode 0755, that runs on exactly `node`.
- * @throws QuorateError `program-missing` (this installation has no plugin, or there is no such Node), `program-failed`
- *   (that Node does not run it, or cannot load its addon), `file-missing` (folder), `file-mode` (others can write the folder), `file-exists`
- *   (another file without `replace`), `usage`.
+ * Installs the plugin in a server's plugin folder, as one file with mode 0755 that runs on exactly `node`.
+ * @throws QuorateError `program-missing` (this installation has no plugin, or `node` is missing), `program-failed`
+ * (`node` cannot run it or load its addon), `file-missing` (folder), `file-mode` (others can write to the folder),
+ * `file-exists` (a different file, without `replace`), `usage`.
  */
 export async function installPlugin({
   folder,
@@ -81,7 +81,7 @@ export async function installPlugin({
   });
   try {
     await file.writeFile(text);
-    // Whatever the umask was: the server's user reads and runs it.
+    // Override the umask: the server's user must read and run the file.
     await file.chmod(0o755);
     await file.sync();
     await file.close();
@@ -101,7 +101,7 @@ function describeUnwritable(folder: string): QuorateError {
   });
 }
 
-/** Runs the file on its Node, and has it load its addon, which otherwise happens only when a server opens a token. */
+/** Runs the plugin and makes it load its addon, which otherwise happens only when a server opens an HSM token. */
 async function runSelfTest(path: string, node: string): Promise<void> {
   // Beside the plugin, because the temporary folder may be mounted noexec.
   const scratch = await mkdtemp(`${path}.check-`).catch(() => {
@@ -123,7 +123,7 @@ async function runSelfTest(path: string, node: string): Promise<void> {
   });
 }
 
-/** Lines for the server's configuration, without the seal's own. */
+/** Renders the plugin's lines for the server's configuration, without the seal stanza. */
 export function renderPluginStanza({ path, sha256 }: Pick<InstalledPlugin, 'path' | 'sha256'>): string[] {
   const at = path.lastIndexOf('/');
   return [
@@ -142,7 +142,7 @@ async function buildPluginFile(node: string): Promise<Buffer> {
       hint: "Build the plugin in a checkout of quorate's source with sh bin/setup --package, which needs a C++ compiler.",
     });
   });
-  // The mark is in the second line only; what follows is the program, byte for byte.
+  // Replace the placeholder in the second line only. The rest of the file must stay unchanged.
   const start = template.indexOf('\n') + 1;
   const end = template.indexOf('\n', start);
   const line = template.toString('latin1', start, end).replaceAll(NODE_MARK, node);
@@ -164,7 +164,7 @@ async function checkedNode(node: string): Promise<string> {
   return node;
 }
 
-/** The first folder on the way to a file that not every user may enter, or the file if not every user may run it. */
+/** Returns the first component of a file's path, including the file itself, that is not world-executable. */
 async function findInaccessiblePath(file: string): Promise<string | undefined> {
   for (const path of [file, await realpath(file)]) {
     const names = path.split('/');

@@ -9,9 +9,9 @@ export type PluginLogger = (
 ) => void;
 
 /**
- * One line of the server's log, as go-plugin's host reads it from standard error: JSON with `@level`, `@message`
- * and `@timestamp` (exactly six fractional digits; with any others OpenBao logs the whole line at debug, where
- * nobody sees it). Control characters are escaped, so that no label of a token steers a terminal.
+ * Formats a log line as go-plugin's host reads it from standard error: JSON with `@level`, `@message` and `@timestamp`.
+ * The timestamp needs exactly six fractional digits; otherwise OpenBao logs the whole line at debug level, which is
+ * normally hidden. Control characters are escaped, so that an HSM token's label cannot drive a terminal.
  */
 export function formatPluginLogLine(
   level: Level,
@@ -26,35 +26,36 @@ export function formatPluginLogLine(
 
 let log = 2;
 
-/** Tells where the server's log is, when standard error is no longer that. */
+/** Sets the descriptor of the server's log, for use after standard error is redirected. */
 export function setLogDescriptor(descriptor: number): void {
   log = descriptor;
 }
 
-/** Writes to the server's log at once. The server may be gone: then nobody is left to read it. */
+/** Writes synchronously to the server's log. Ignores errors, because the server may have exited. */
 export const writeToServerLog: PluginLogger = (level, text, fields) => {
   try {
     writeSync(log, formatPluginLogLine(level, text, fields));
   } catch {
-    // EPIPE, or EAGAIN where the server does not read.
+    // EPIPE, or EAGAIN if the server is not reading.
   }
 };
 
-/** Standard error, to which libraries write: the server shows lines there that are not JSON only when it debugs. */
+/** Standard error, to which libraries write. The server shows non-JSON lines from it only at debug level. */
 const STDERR = 2;
 const FORWARD_INTERVAL_MS = 1_000;
-/** Of what is written between two looks: a library that traces its calls must not drown all else. */
+/** Limits per forwarding interval, so that a library that traces its calls cannot flood the log. */
 const [BYTES, LINES, CHARACTERS] = [16 << 10, 20, 400];
 
 /**
- * Has everything that the libraries of vendors print put into the server's log, in the form that it shows. Lines with a
- * PIN in them, as traces of calls have, are left out.
- * @param file takes the place of standard error from now on. @param pins as they are now; wiped.
- * @returns what logs the rest, for the end.
+ * Forwards the output of vendors' libraries to the server's log, in the format that the server displays. Drops lines
+ * that contain a PIN, as call traces do.
+ * @param file replaces standard error from now on.
+ * @param pins returns the current PINs, which are wiped after use.
+ * @returns a function that flushes the remaining output, to call at exit.
  */
 export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: () => readonly Secret[]): () => void {
   closeSync(STDERR);
-  // It gets the lowest number that is free.
+  // The file gets the lowest free descriptor, which is now 2.
   openSync(file, 'a+', 0o600);
   const forward = (): void => {
     const { size } = fstatSync(STDERR);
@@ -79,7 +80,7 @@ export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: ()
   return forward;
 }
 
-/** Whether a line has a PIN in it, as text or in hexadecimal, however that is grouped. */
+/** Reports whether a line contains a PIN, as text or as hexadecimal in any grouping. */
 function containsPin(line: string, pin: Secret): boolean {
   const digits = line.replace(/0x|[^\da-f]/gi, '').toLowerCase();
   return pin.expose((value) => {

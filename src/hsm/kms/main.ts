@@ -5,8 +5,8 @@ import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBun
 import { runPlugin } from './plugin.ts';
 
 /*
- * quorate-kms, the KMS plugin that OpenBao 2.7 launches for a PKCS#11 seal; thread.ts is what runs for each token.
- * Whatever goes wrong before the server listens to it has to be one line of JSON: a stack trace is invisible there.
+ * The entry point of quorate-kms, the KMS plugin that OpenBao 2.7 launches for a PKCS#11 seal. thread.ts runs for each
+ * HSM token. A start-up failure must be logged as one line of JSON, because the server hides stack traces.
  */
 
 /** Set by bin/build-kms.ts. */

@@ -5,38 +5,38 @@ import type { Secret } from '../../core/secret.ts';
 import type { HsmToken } from '../pkcs11/token.ts';
 import type { Pkcs11Library } from '../pkcs11/library.ts';
 
-/** ms after which a PIN is tried once more that may be right. The server asks again after 5 s. */
+/** The delay before a possibly correct PIN is tried once more. The server retries after 5 s. */
 const PIN_RETRY_DELAY_MS = 4_500;
 
 /**
- * Says so when a PIN is wrong, and locks none. While other processes log in, it fails now and then without a reason: peers
- * that start together would give up a right PIN for that.
+ * SoftHSM reports a wrong PIN explicitly and never locks one. Its logins occasionally fail without a reason while other
+ * processes log in, which would make peers that start together abandon a correct PIN.
  */
 const SOFT_HSM = /^SoftHSM/;
 
 interface Refusal {
-  /** What the token said. */
+  /** The HSM token's error. */
   readonly code: ErrorCode;
   readonly message: string;
-  /** When that PIN may be tried once more, in ms since 1970. */
+  /** The time at which this PIN may be tried once more, in milliseconds since 1970. */
   readonly again?: number;
 }
 
 /**
- * What is known of the PINs that a token was given. It outlives the thread or process that tried them, so that the next
- * one tries none again that may be wrong. PINs are compared by keyed digests.
+ * The PINs tried on an HSM token, identified by keyed digests. The history outlives the worker that tried them, so that
+ * its successor does not retry a PIN that may be wrong.
  */
 export interface PinAttemptHistory {
   readonly salt: Uint8Array;
-  /** Those that the token refused, or may have. */
+  /** The PINs that the HSM token rejected, or may have rejected. */
   readonly refused: ReadonlyMap<string, Refusal>;
-  /** The one that was right at the last login, and for which token. */
+  /** The PIN digest and HSM token serial of the last successful login. */
   readonly accepted?: string;
-  /** The login that has begun and has not been answered. */
+  /** The login that has started but got no response. */
   readonly unanswered?: {
     readonly digest: string;
     readonly attempt: string;
-    /** Whether the token had counted a wrong PIN before. */
+    /** Whether the HSM token had already counted a wrong PIN. */
     readonly counted: boolean;
   };
 }
@@ -46,20 +46,23 @@ export function createPinAttemptHistory(): PinAttemptHistory {
 }
 
 /**
- * Sees to it that no PIN is tried twice that a token has refused. One of which it did not say so gets one more try: where it
- * was right before, or the token has not counted a wrong one.
+ * Ensures that a PIN that an HSM token has rejected is never tried again. After an ambiguous failure, a PIN gets one
+ * more attempt if it was correct before or the token has not counted a wrong PIN.
  */
 export class PinLockoutGuard {
   #known: PinAttemptHistory;
   readonly #tell: (known: PinAttemptHistory) => void;
 
-  /** @param tell is told at each change, also before a login that never ends. */
+  /** @param tell called on each change, including before a login, which may never return. */
   constructor(known: PinAttemptHistory, tell: (known: PinAttemptHistory) => void) {
     this.#known = known;
     this.#tell = tell;
   }
 
-  /** To be called before each login. @throws QuorateError what the token said of this PIN before. */
+  /**
+   * Registers a login attempt; call it before each login.
+   * @throws QuorateError the HSM token's earlier error for this PIN.
+   */
   begin(pin: Secret, token: HsmToken): void {
     const { salt, accepted } = this.#known;
     const digest = pin.expose((bytes) => createHmac('sha256', salt).update(bytes).digest('hex'));
@@ -79,7 +82,10 @@ export class PinLockoutGuard {
     });
   }
 
-  /** The login has succeeded. @param checked whether the token has looked at the PIN. */
+  /**
+   * Records a successful login.
+   * @param checked whether the HSM token actually verified the PIN.
+   */
   accept(checked: boolean): void {
     const { unanswered, accepted, refused } = this.#known;
     if (checked && unanswered !== undefined) {
@@ -98,14 +104,14 @@ export class PinLockoutGuard {
       this.#change(omitUndefined({ accepted }));
       return;
     }
-    // Of one that was right before, it is most likely the device that has failed.
+    // If the PIN was correct before, the device has most likely failed.
     const wasRight = accepted !== undefined && accepted === unanswered?.attempt;
     this.#refuse(unanswered?.digest, failure, wasRight ? 0 : pin === 'uncounted' ? PIN_RETRY_DELAY_MS : undefined);
   }
 
   /**
-   * What to think of a login that no answer has come to: the PIN was right where it had been so before, and the token has
-   * not counted a wrong one since.
+   * Resolves a login that got no response. The PIN counts as correct if it was correct before and the HSM token has not
+   * counted a wrong PIN since.
    */
   #judgeUnanswered({ flags }: HsmToken): void {
     const { unanswered, accepted } = this.#known;
@@ -119,7 +125,7 @@ export class PinLockoutGuard {
     this.#refuse(unanswered.digest, failure, hasCounted(flags) ? undefined : PIN_RETRY_DELAY_MS);
   }
 
-  /** @param pause ms until that PIN may be tried once more, if it was not yet; undefined for never. */
+  /** @param pause milliseconds until the PIN's only retry, if it has not had one; undefined for no retry. */
   #refuse(digest: string | undefined, { code, message }: QuorateError, pause: number | undefined): void {
     const refused = new Map(this.#known.refused);
     const isFirst = digest !== undefined && !refused.has(digest);
@@ -137,8 +143,8 @@ export class PinLockoutGuard {
 }
 
 /**
- * What a failed login says of the PIN: `faulty`, which it may only be; `uncounted` where the token does not say why it
- * failed, and has counted no wrong PIN; `blameless`.
+ * What a failed login implies about the PIN. `faulty`: it is, or may be, wrong. `uncounted`: the HSM token gave no
+ * reason and counted no wrong PIN. `blameless`: the PIN was not the cause.
  */
 export type HsmLoginFailureKind = 'faulty' | 'uncounted' | 'blameless';
 
@@ -148,8 +154,8 @@ interface LoginFailure {
 }
 
 /**
- * What a failed login was, by what the token says of itself now: some answer a wrong PIN as if it were a failure of theirs.
- * @param before the token as it was found for the login.
+ * Classifies a failed login by the HSM token's current flags, because some tokens report a wrong PIN as a device error.
+ * @param before the token's state before the login.
  */
 export function classifyLoginFailure(error: unknown, library: Pkcs11Library, before: HsmToken): LoginFailure {
   if (!isQuorateError(error)) throw error;
@@ -171,12 +177,12 @@ function classifyPin(
   manufacturer: string,
 ): HsmLoginFailureKind {
   if (code !== 'pin-unclear') return code.startsWith('pin-') ? 'faulty' : 'blameless';
-  // One that cannot even be looked at any more has gone away in the login.
+  // An HSM token whose flags can no longer be read was disconnected during the login.
   if (flags === undefined || SOFT_HSM.test(manufacturer)) return 'blameless';
   return hasCounted(flags) ? 'faulty' : 'uncounted';
 }
 
-/** Whether a token says that it was given a wrong PIN since the last right one. */
+/** Reports whether an HSM token has counted a wrong PIN since the last correct one. */
 function hasCounted({ userPinCountLow, userPinFinalTry, userPinLocked }: HsmToken['flags']): boolean {
   return userPinCountLow || userPinFinalTry || userPinLocked;
 }

@@ -6,24 +6,25 @@ import { Secret } from '../../core/secret.ts';
 import type { PinSource } from './configuration.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-/** The most bytes that a source of a PIN may have. */
+/** The maximum size of a PIN source. */
 export const MAX_PIN_BYTES = 1024;
 const OTHERS = 0o077;
 
 /**
- * The PIN as its source has it now; the caller wipes it. Synchronous, as all that a token's thread does.
- * @throws QuorateError `file-missing`, `file-mode`, `file-invalid`, `pin-unusable`; never with a byte of the PIN.
+ * Reads the current PIN from its source. The caller wipes it. Synchronous, like all code in an HSM token's thread.
+ * @throws QuorateError `file-missing`, `file-mode`, `file-invalid`, `pin-unusable`; never with any part of the PIN.
  */
 export function readPin(source: PinSource, env: Environment): Secret {
   return validateHsmPin(fromSource(source, env), describe(source));
 }
 
 /**
- * What a source holds as a PIN, by the one rule for all of them, so that a token is given by everybody what it was once
- * set to: without the end of line that an editor adds. All else that could be read in two ways is none.
- * @param held is wiped. @param source for the message.
- * @throws QuorateError `pin-unusable` when it is empty, not UTF-8, or holds a control character, such as a second end of
- *   line.
+ * Extracts the PIN from a source's content: removes one trailing line ending, and rejects anything else ambiguous. All
+ * sources use this rule, so that an HSM token always receives the same PIN that was set.
+ * @param held is wiped.
+ * @param source the source's name, for messages.
+ * @throws QuorateError `pin-unusable` if the PIN is empty, is not UTF-8, or contains a control character such as a
+ * second line ending.
  */
 export function validateHsmPin(held: Secret, source: string): Secret {
   try {
@@ -46,7 +47,7 @@ function withoutLineEnd(bytes: Uint8Array): number {
 }
 
 function findPinProblem(pin: Uint8Array): string | undefined {
-  // U+FFFD stands for what was not UTF-8 where only its text is to be had, as in the environment.
+  // U+FFFD replaces invalid UTF-8 in sources that are available only as text, such as the environment.
   if (!isUtf8(pin) || Buffer.from(pin.buffer, pin.byteOffset, pin.length).includes('\ufffd')) {
     return 'is not valid UTF-8, so the HSM token would receive a different PIN';
   }
@@ -73,7 +74,10 @@ function describe(source: PinSource): string {
   return source.kind === 'environment' ? `the environment variable ${source.name}` : 'pin';
 }
 
-/** Whether systemd gives a file: it guards those itself, with an access list that shows as the group's right to read. */
+/**
+ * Reports whether a file is a systemd credential. systemd protects these with an ACL that appears as group read
+ * permission.
+ */
 export function isSystemdCredential(path: string, env: Environment): boolean {
   const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
   return folder !== '' && dirname(resolve(path)) === resolve(folder);
@@ -83,7 +87,7 @@ function readFile(path: string, env: Environment): Secret {
   const buffer = Buffer.allocUnsafeSlow(MAX_PIN_BYTES + 1);
   let file: number | undefined;
   try {
-    // A FIFO that nobody writes to must not hang the token.
+    // A FIFO without a writer must not block the HSM token's thread.
     file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const stat = fstatSync(file);
     if (!stat.isFile()) throw new QuorateError('file-invalid', `the PIN file ${path} is not a regular file`);

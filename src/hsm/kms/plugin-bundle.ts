@@ -2,22 +2,22 @@ import { closeSync, fstatSync, openSync, readSync, rmSync, writeFileSync } from 
 import { dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 
-/** What bin/build-kms.ts puts into the one-file program: how many bytes each part has. They stand at its end, in this order. */
+/** The sizes in bytes of the parts that bin/build-kms.ts appends, in this order, to the single-file plugin. */
 export interface PluginBundleLayout {
   /** pkcs11js's compiled addon. */
   readonly addon: number;
-  /** The program of a token's thread. */
+  /** The code of an HSM token's thread. */
   readonly thread: number;
-  /** The program of the main thread. */
+  /** The code of the main thread. */
   readonly main: number;
 }
 
 /** The argument with which the plugin only loads its addon, from the folder that the next argument names. */
 export const CHECK_ADDON_ARGUMENT = 'check-addon';
-/** The plugin's answers to `CHECK_ADDON_ARGUMENT`, on standard output. */
+/** The plugin's responses to `CHECK_ADDON_ARGUMENT`, on standard output. */
 export const ADDON_CHECK_RESULTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
 
-/** The file that this process runs, of which a thread needs other parts than the main thread. */
+/** The running plugin file, from which the worker threads' code and addon are read. */
 export class PluginBundle {
   readonly file: string;
   readonly #lengths: PluginBundleLayout;
@@ -29,14 +29,14 @@ export class PluginBundle {
     this.#lengths = lengths;
   }
 
-  /** JavaScript for a token's thread; ASCII. */
+  /** Returns the JavaScript (ASCII) for an HSM token's thread. */
   threadCode(): string {
     const { thread, main } = this.#lengths;
     return (this.#threadCode ??= this.#read(thread, thread + main).toString('latin1'));
   }
 
   /**
-   * Writes the addon into `folder`, at each call. `done` removes that: once it is loaded, it is not needed any more.
+   * Writes a new copy of the addon into `folder`. Call `done` to remove it once it is loaded.
    * @throws QuorateError `file-invalid`.
    */
   unpackAddon(folder: string): { readonly path: string; readonly done: () => void } {
@@ -54,7 +54,10 @@ export class PluginBundle {
     return { path, done };
   }
 
-  /** Whether this Node can load the addon. @throws QuorateError `file-invalid` if it cannot be written into `folder`. */
+  /**
+   * Reports whether this Node can load the addon.
+   * @throws QuorateError `file-invalid` if it cannot be written into `folder`.
+   */
   canLoadAddon(folder: string): boolean {
     const { path, done } = this.unpackAddon(folder);
     try {
@@ -79,18 +82,18 @@ export class PluginBundle {
   }
 }
 
-/** What a token's thread says when the addon that waits at `path` does not load. */
+/** Creates the error for an unpacked addon at `path` that an HSM token's thread cannot load. */
 export function createAddonLoadError(path: string): QuorateError {
   return new QuorateError(
     'program-missing',
-    `the compiled part of quorate-kms cannot be loaded from ${dirname(path)}: if that is mounted noexec, set TMPDIR to another folder, in env of the plugin stanza`,
+    `the PKCS#11 addon of quorate-kms cannot be loaded from ${dirname(path)}: if that folder is mounted noexec, set TMPDIR to another folder in the plugin stanza's env setting`,
   );
 }
 
-/** Why nothing can be written into a folder for temporary files, and what helps. */
+/** Creates the error for an unwritable temporary folder, including the remedy. */
 export function createTempFolderError(folder: string, error: unknown): QuorateError {
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-  const elsewhere = 'set TMPDIR to another folder, in env of the plugin stanza';
+  const elsewhere = "set TMPDIR to another folder in the plugin stanza's env setting";
   return new QuorateError(
     'file-invalid',
     code === 'ENOSPC' || code === 'EDQUOT'

@@ -27,24 +27,24 @@ interface LogEntry {
 export interface PluginLaunchOptions {
   readonly command: string;
   readonly args?: readonly string[];
-  /** The whole environment, as the server's is the plugin's. */
+  /** The complete environment. A real plugin inherits the server's. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Hexadecimal; what the stanza says. */
+  /** The stanza's hexadecimal `sha256sum`. */
   readonly sha256?: string;
-  /** Whom it runs as, where whoever launches it is root. */
+  /** The user to run the plugin as, if quorate runs as root. */
   readonly user?: UnixUserAndGroupIds;
-  /** ms for the start, and for each call. Default 60 s, as the server's. */
+  /** The timeout in milliseconds for the start and for each call. Default 60 s, as in the server. */
   readonly timeout?: number;
 }
 
 const CALL_TIMEOUT_MS = 60_000;
-/** ms for all that ends a plugin; the server waits 2 s for its end alone, after Shutdown. */
+/** The timeout for the whole stop sequence. The server waits 2 s for the exit alone, after Shutdown. */
 const STOP_TIMEOUT_MS = 4_000;
 const EXIT_WAIT_MS = 500;
 
 /**
- * A KMS plugin, launched and called as OpenBao 2.7.2 does it, for whoever wants to know beforehand how the server will
- * fare. Not for secrets that matter: it wipes nothing.
+ * Launches and calls a KMS plugin as OpenBao 2.7.2 does, to test it before the server depends on it. Not for real
+ * secrets: it wipes nothing.
  */
 export class KmsPluginClient {
   readonly log: LogEntry[] = [];
@@ -60,7 +60,7 @@ export class KmsPluginClient {
 
   /**
    * Starts the plugin and connects to it. The caller stops it.
-   * @throws QuorateError `file-missing`, `file-invalid` (its SHA-256), `program-failed` with the last it logged.
+   * @throws QuorateError `file-missing`, `file-invalid` (SHA-256 mismatch), `program-failed` with its last log message.
    */
   static async launch({
     command,
@@ -100,7 +100,10 @@ export class KmsPluginClient {
     return this.#child.pid;
   }
 
-  /** Calls SetConfig with the keys of a stanza. @throws QuorateError `program-failed` with what the plugin said, as all calls. */
+  /**
+   * Calls SetConfig with a stanza's settings.
+   * @throws QuorateError `program-failed` with the plugin's error, like all calls.
+   */
   async setConfig(config: Readonly<Record<string, string>>): Promise<void> {
     const answer = decodeProtobuf(await this.call('/pb.Wrapper/SetConfig', encodeSetConfigRequest(config)));
     this.#wrapper = readStringField(answer, 1);
@@ -133,8 +136,8 @@ export class KmsPluginClient {
   }
 
   /**
-   * Ends it as the server does: Finalize, Shutdown, and SIGKILL where that takes too long.
-   * @returns whether it ended by itself in time.
+   * Stops the plugin as the server does: Finalize, Shutdown, and SIGKILL after a timeout.
+   * @returns whether it exited by itself in time.
    */
   async stop(): Promise<boolean> {
     if (this.#ended) return true;
@@ -160,7 +163,7 @@ export class KmsPluginClient {
     this.#session?.destroy();
   }
 
-  /** One call of any method: message in, message out. */
+  /** Calls any unary method with an encoded request, and returns the encoded response. */
   async call(path: string, request: Uint8Array): Promise<Uint8Array> {
     const session = this.#session;
     if (session === undefined || session.destroyed) throw this.#failure('the plugin has terminated');
@@ -177,7 +180,7 @@ export class KmsPluginClient {
         stream.close();
       });
       stream.on('response', (headers) => {
-        // A call that failed at once has its status among the headers.
+        // A call that fails immediately has its status in the headers.
         if (headers['grpc-status'] !== undefined) failure = readGrpcError(headers);
       });
       stream.on('trailers', (trailers: IncomingHttpHeaders) => {
@@ -202,7 +205,9 @@ export class KmsPluginClient {
     return this.#child.exitCode !== null || this.#child.signalCode !== null;
   }
 
-  /** Its end is seen a moment after that of the connection. */
+  /**
+   * Describes why the plugin did not respond. Waits briefly, because its exit is reported after the connection closes.
+   */
   async #whyGone(): Promise<string> {
     if (!this.#ended) await Promise.race([once(this.#child, 'exit'), sleep(EXIT_WAIT_MS)]);
     const { exitCode, signalCode } = this.#child;
@@ -282,7 +287,10 @@ export class KmsPluginClient {
   }
 }
 
-/** Node itself can start a program as another user, but without the user's groups. setpriv is part of util-linux. */
+/**
+ * Returns a setpriv (util-linux) command prefix. Node can start a program as another user, but not with that user's
+ * groups.
+ */
 function asUser({ uid, gids }: UnixUserAndGroupIds): readonly string[] {
   return ['setpriv', `--reuid=${uid}`, `--regid=${String(gids[0])}`, `--groups=${gids.join(',')}`, '--'];
 }
@@ -297,7 +305,9 @@ async function checkDigest(command: string, sha256: string | undefined): Promise
   throw new QuorateError('file-invalid', `the SHA-256 of ${command} is ${digest}, not ${sha256}`);
 }
 
-/** A line as the server reads it: JSON, or text with a level in brackets; else debug, which nobody sees. */
+/**
+ * Parses a log line as the server does: JSON, or text with a level in brackets. Other lines get the hidden debug level.
+ */
 function parseLogLine(line: string): LogEntry {
   try {
     const { '@level': level, '@message': text } = JSON.parse(line) as Record<string, unknown>;

@@ -16,26 +16,29 @@ import { formatProcessTitle } from './process-title.ts';
 import { readWorkerThreadState } from './hsm-token-worker.ts';
 import { createKmsMethods } from './grpc-methods.ts';
 
-/** Where bin/build-kms.ts has sh put what standard error is at the start. */
+/** The descriptor to which the sh wrapper from bin/build-kms.ts duplicates the original standard error. */
 const SERVER_LOG_DESCRIPTOR = 3;
-/** The server waits 2 s after Shutdown before it kills; the answer to it has left after the first look. */
+/**
+ * The shutdown poll interval in milliseconds, and the poll limit. The server waits 2 s after Shutdown before it kills
+ * the plugin; the response to Shutdown is sent during the first interval.
+ */
 const [FAREWELL, LOOKS] = [50, 20];
 
 /**
- * Runs the plugin until the server shuts it down or is gone. Resolves when the server knows where to connect.
- * @param program the file that this process runs; a part of it is the program of each token's thread.
- * @throws QuorateError `usage` when no server launched this, `file-invalid` for the folder of the socket.
+ * Runs the plugin until the server shuts it down or exits. Resolves once the handshake is written.
+ * @param program the running plugin file, which also contains the code of the HSM tokens' threads.
+ * @throws QuorateError `usage` if no server launched this process, `file-invalid` for the socket's folder.
  */
 export async function runPlugin(
   env: Readonly<Record<string, string | undefined>>,
   program: PluginBundle,
 ): Promise<void> {
-  // Before anything that takes time: the server may end meanwhile, and another process take its place.
+  // Read this first: if the server exits meanwhile, another process becomes the parent.
   const parent = process.ppid;
   const launch = readPluginLaunchVariables(env);
   if ('refusal' in launch) throw new QuorateError('usage', launch.refusal);
   // Ctrl-C reaches the whole group, and systemd's SIGTERM the whole unit, before the server has finished with the seal.
-  // The inspector, which shows memory to others, opens on SIGUSR1 unless somebody listens.
+  // Without a listener, SIGUSR1 opens the inspector, which exposes memory.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1'] as const) process.on(signal, () => undefined);
   const folder = privateFolder(launch.socketParent);
   setLogDescriptor(SERVER_LOG_DESCRIPTOR);
@@ -44,7 +47,7 @@ export async function runPlugin(
   const end = (): void => {
     forward();
     folder.remove();
-    // A thread that hangs in a library would hold up any gentler end.
+    // A thread that hangs in a library would block a graceful exit.
     process.kill(process.pid, 'SIGKILL');
   };
   const own = generatePluginCertificate();
@@ -72,7 +75,7 @@ export async function runPlugin(
     server.listen(folder.socket, resolve);
   });
   const watch = watchParent(end, parent);
-  // An end by SIGKILL is an error in the server's log, so it is kept for what does not end otherwise.
+  // The server logs an exit by SIGKILL as an error, so it is used only if the process does not exit otherwise.
   async function leave(): Promise<void> {
     for (let look = 0; look < LOOKS && (look === 0 || readWorkerThreadState() === 'some'); look += 1)
       await sleep(FAREWELL);
@@ -97,12 +100,12 @@ export async function runPlugin(
   try {
     writeSync(1, formatHandshakeLine(folder.socket, own.der, launch.multiplexField));
   } catch {
-    // The server has ended even before that, and nobody would ever connect.
+    // The server has already exited, so no client will connect.
     end();
   }
 }
 
-/** The PINs that can be had now: no library has seen the others. */
+/** Returns the PINs that are currently readable. No library has seen the others. */
 function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, string | undefined>>): readonly Secret[] {
   return [...sources].flatMap((source) => {
     try {
@@ -115,7 +118,7 @@ function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, str
 
 const PARENT_POLL_INTERVAL_MS = 500;
 
-/** A fresh folder for the socket, only for this user; `remove` may be called twice. */
+/** Creates a private folder for the socket. `remove` may be called twice. */
 function privateFolder(parent: string | undefined): {
   readonly socket: string;
   readonly path: string;
@@ -135,13 +138,13 @@ function privateFolder(parent: string | undefined): {
     remove();
     throw new QuorateError(
       'file-invalid',
-      `${socket} is too long for a socket: set TMPDIR to a shorter path, in env of the plugin stanza`,
+      `${socket} is too long for a socket: set TMPDIR to a shorter path in the plugin stanza's env setting`,
     );
   }
   return { path, socket, remove };
 }
 
-/** Calls `gone` once `parent`, which launched this process, has ended, however that happened. Returns the timer. */
+/** Calls `gone` once `parent`, which launched this process, has exited for any reason. Returns the timer. */
 function watchParent(gone: () => void, parent: number): NodeJS.Timeout {
   const timer = setInterval(() => {
     if (process.ppid === parent) return;

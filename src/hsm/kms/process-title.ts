@@ -1,16 +1,18 @@
 /*
- * What a running plugin says of itself where everybody on the machine can read it, as other servers do: in its title,
- * which ps shows. Names of tokens, nothing else; and no proof, since any process may call itself so.
+ * Publishes the seal's health in the plugin's process title, which every local user can read with ps. The title
+ * contains only HSM token names. It is not proof, because any process can set the same title.
  */
 
 export interface SealHealth {
-  /** The tokens that what the server stored was encrypted without: the seal is degraded. */
+  /**
+   * The HSM tokens that took no part in encrypting the server's stored keys. If there are any, the seal is degraded.
+   */
   readonly missing: readonly string[];
-  /** The tokens that did not answer when they were last asked. */
+  /** The HSM tokens that did not respond to their last call. */
   readonly away: readonly string[];
 }
 
-/** The states of all seals of a process, for a server has two while it migrates, told as one. */
+/** Merges the health of all seals in the process for its title. A server has two seals during a migration. */
 export class SealHealthRegistry {
   readonly #states = new Map<string, SealHealth>();
   readonly #tell: (state: SealHealth) => void;
@@ -19,7 +21,10 @@ export class SealHealthRegistry {
     this.#tell = tell;
   }
 
-  /** @returns what a seal tells its state by, until it is removed. */
+  /**
+   * Registers a seal.
+   * @returns the function with which the seal reports its state, until it is removed.
+   */
   add(id: string): (state: SealHealth) => void {
     this.#states.set(id, { missing: [], away: [] });
     return (state) => {
@@ -42,10 +47,10 @@ export class SealHealthRegistry {
 
 const MISSING = 'degraded, stored without ';
 const AWAY = 'no answer from ';
-/** The title takes the place of the arguments, and no more. */
+/** The title overwrites the process's arguments, and cannot be longer than they are. */
 const MAX_TITLE_LENGTH = 200;
 
-/** @param program the file of the plugin. */
+/** @param program the path of the plugin's file. */
 export function formatProcessTitle(program: string, { missing, away }: SealHealth): string {
   const parts = [
     ...(missing.length === 0 ? [] : [`${MISSING}${missing.join(', ')}`]),
@@ -55,7 +60,10 @@ export function formatProcessTitle(program: string, { missing, away }: SealHealt
   return `quorate-kms ${program}: ${state.replace(/\p{C}/gu, '?').slice(0, MAX_TITLE_LENGTH)}`;
 }
 
-/** The state in the command line of a process (proc(5)); undefined where it is not that of the plugin `program`. */
+/**
+ * Parses the seal health from a process's command line (proc(5)). Returns undefined unless it runs the plugin
+ * `program`.
+ */
 export function parseProcessTitle(commandLine: string, program: string): SealHealth | undefined {
   const start = `quorate-kms ${program}: `;
   if (!commandLine.startsWith(start)) return undefined;

@@ -9,11 +9,11 @@ import {
 } from '../../core/protobuf.ts';
 
 /*
- * The messages between OpenBao and a KMS plugin (2.7.2). Unknown fields are ignored and empty ones left out. OpenBao
- * stores a BlobInfo whole, and hands it back: of it ciphertext, iv, key_info.key_id and key_info.wrapped_key survive.
+ * The messages between OpenBao (2.7.2) and a KMS plugin. Unknown fields are ignored and empty ones omitted. OpenBao
+ * stores a BlobInfo and returns it later, preserving ciphertext, iv, key_info.key_id and key_info.wrapped_key.
  */
 
-/** What the server stores in place of a plaintext. */
+/** The encrypted form of a plaintext, as the server stores it. */
 export interface BlobInfo {
   readonly ciphertext: Uint8Array;
   readonly iv: Uint8Array;
@@ -21,12 +21,12 @@ export interface BlobInfo {
   readonly wrappedKey: Uint8Array;
 }
 
-/** A request to a wrapper: any of these fields, as the method has it. */
+/** A request to a wrapper. Each method uses only some of these fields. */
 interface WrapperRequest {
   readonly wrapperId: string;
-  /** Of Encrypt. A view of the request. */
+  /** The input of Encrypt, as a view of the request. */
   readonly plaintext: Uint8Array;
-  /** Of Decrypt. */
+  /** The input of Decrypt. */
   readonly blob: BlobInfo;
   readonly options: Options;
 }
@@ -34,12 +34,15 @@ interface WrapperRequest {
 interface Options {
   /** Additional data to authenticate; OpenBao's seal sends none. */
   readonly aad: Uint8Array;
-  /** The stanza of the configuration, without what the server keeps for itself. */
+  /** The seal stanza, without the settings that the server consumes itself. */
   readonly config: ReadonlyMap<string, string>;
   readonly disallowEnvironment: boolean;
 }
 
-/** Reads a request of any method of pb.Wrapper. @throws MalformedProtobufError */
+/**
+ * Decodes a request for any method of pb.Wrapper.
+ * @throws MalformedProtobufError
+ */
 export function decodeKmsWrapperRequest(bytes: Uint8Array): WrapperRequest {
   const fields = decodeProtobuf(bytes);
   const field10 = readBytesField(fields, 10);
@@ -74,17 +77,19 @@ export function encodeBlobInfo({ ciphertext, iv, keyId, wrappedKey }: BlobInfo):
   return encodeProtobuf([1, ciphertext], [2, iv], [5, encodeProtobuf([3, keyId], [5, wrappedKey])]);
 }
 
-/** The answer of SetConfig. @param metadata what the server may show of the configuration. */
+/**
+ * Encodes the response to SetConfig.
+ * @param metadata the configuration details that the server may display.
+ */
 export function encodeSetConfigResponse(wrapperId: string, metadata: Readonly<Record<string, string>>): Uint8Array {
   return encodeProtobuf([1, wrapperId], [10, encodeProtobuf(...encodeMapField(10, metadata))]);
 }
 
-/** The request of SetConfig. */
 export function encodeSetConfigRequest(config: Readonly<Record<string, string>>): Uint8Array {
   return encodeProtobuf([20, encodeProtobuf(...encodeMapField(30, config))]);
 }
 
-/** Which settings hold secrets: the answer of Metadata.Get. */
+/** Encodes the response to Metadata.Get, which lists the settings that hold secrets. */
 export function encodeSensitiveFieldsResponse(fields: readonly string[]): Uint8Array {
   return encodeProtobuf(...fields.map((field) => [1, field] as const));
 }

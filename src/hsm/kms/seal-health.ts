@@ -3,10 +3,10 @@ import type { PluginLogger } from './log.ts';
 import type { SealHealth } from './process-title.ts';
 
 /**
- * Tells the server's log what the administrator has to know, once per change: which tokens do not answer and why, and
- * that the seal is *degraded*: what the server stored last was encrypted by fewer than all tokens, or by other ones than
- * bear their names now, so that fewer losses make it unreadable than the configuration promises. The server encrypts it
- * again at its next unseal.
+ * Logs each change of a seal's health once: which HSM tokens do not respond and why, and whether the seal is
+ * *degraded*. It is degraded if the stored keys were last encrypted by fewer than all tokens, or by tokens that have
+ * since been replaced, so that it tolerates fewer losses than configured. The server re-encrypts them at its next
+ * unseal.
  */
 export class SealHealthMonitor {
   readonly holders = new ShareHolderTracker();
@@ -14,12 +14,15 @@ export class SealHealthMonitor {
   readonly #log: PluginLogger;
   readonly #tell: (state: SealHealth) => void;
   readonly #away = new Map<string, string>();
-  /** Why tokens did not decrypt, when they were last asked. */
+  /** The last decryption error of each HSM token. */
   readonly #refused = new Map<string, string>();
-  /** The tokens that hold no share of what is stored. */
+  /** The HSM tokens that hold no share of a stored key. */
   #missing: readonly string[] = [];
 
-  /** @param names of all tokens. @param tell is told the state at each change, and at the start. */
+  /**
+   * @param names the names of all HSM tokens.
+   * @param tell called with the state at the start and on each change.
+   */
   constructor(names: readonly string[], log: PluginLogger, tell: (state: SealHealth) => void) {
     this.#names = names;
     this.#log = log;
@@ -34,7 +37,7 @@ export class SealHealthMonitor {
   }
 
   failed(name: string, why: string): void {
-    // Seconds that count up are no news.
+    // Ignore the elapsed seconds, so that the same failure is not logged again.
     const gist = why.replace(/\d+ s$/, '');
     if (this.#away.get(name) === gist) return;
     this.#away.set(name, gist);
@@ -42,7 +45,7 @@ export class SealHealthMonitor {
     this.#changed();
   }
 
-  /** A token has answered, but cannot decrypt its share. */
+  /** Records that an HSM token responded but cannot decrypt its share. */
   refused(name: string, why: string): void {
     this.answered(name);
     if (this.#refused.get(name) === why) return;
@@ -50,7 +53,10 @@ export class SealHealthMonitor {
     this.#log('warn', `token ${name} cannot decrypt: ${why}`);
   }
 
-  /** A token has used its key. @returns whether that is another one than before. */
+  /**
+   * Records the key that an HSM token has used.
+   * @returns whether the key has changed.
+   */
   used(name: string, key: HsmKeyReference): boolean {
     if (!this.holders.uses(name, key)) return false;
     this.#look();
@@ -58,8 +64,10 @@ export class SealHealthMonitor {
   }
 
   /**
-   * @param kind what was encrypted; nothing that is stored, where undefined.
-   * @param took the tokens that took part, and with which keys. @param reasons why the others did not.
+   * Records an encryption.
+   * @param kind the stored key that was encrypted; undefined for data that is not stored.
+   * @param took the HSM tokens that took part, with their keys.
+   * @param reasons why the other tokens did not.
    */
   encrypted(kind: StoredKind | undefined, took: HsmKeysByTokenName, reasons: string): void {
     if (kind !== undefined) this.holders.encrypted(kind, took);
@@ -78,10 +86,9 @@ export class SealHealthMonitor {
   }
 
   /**
-   * Something that is stored was decrypted.
-   * @param took the tokens that took part in its encryption, as far as they are configured.
-   * @returns what is to be called when each token has been asked for its share, with those that decrypted it (true), and
-   *   those that did not (false).
+   * Records the decryption of a stored key.
+   * @param took the configured HSM tokens that took part in its encryption.
+   * @returns a function to call once every token has been asked for its share, with whether each one decrypted it.
    */
   decrypted(kind: StoredKind, took: HsmKeysByTokenName): (opened: ReadonlyMap<string, boolean>) => void {
     const known = this.holders.decrypted(kind, took);
@@ -91,7 +98,10 @@ export class SealHealthMonitor {
     };
   }
 
-  /** Notices which tokens are missing. @param warns whether of those that were not. */
+  /**
+   * Recomputes the missing HSM tokens.
+   * @param warns whether to warn about newly missing ones.
+   */
   #look(warns = true): void {
     const before = this.#missing;
     this.#missing = this.#names.filter((name) => this.holders.lacks(name));
@@ -118,66 +128,72 @@ export class SealHealthMonitor {
   }
 }
 
-/** By the names of the tokens. */
+/** HSM keys, indexed by the name of their token. */
 export type HsmKeysByTokenName = ReadonlyMap<string, HsmKeyReference>;
 
 interface StoredKeyRecord {
-  /** The keys that took part. */
+  /** The HSM keys that took part in the encryption. */
   readonly keys: HsmKeysByTokenName;
-  /** Whether a token has decrypted its share, where it was asked and could tell. */
+  /** Whether each HSM token decrypted its share, for those that gave a conclusive response. */
   readonly opened: Map<string, boolean>;
 }
 
 /**
- * Which tokens hold a share of what the server has stored, as far as this process has seen. A name of the configuration
- * is not enough for that: another token may bear it, as when an HSM was replaced, and another key the key's.
+ * Tracks which HSM tokens hold a share of the server's stored keys, as observed by this process. Configured names are
+ * not enough: a replacement HSM token or key may have the same name.
  */
 class ShareHolderTracker {
-  /** The key that each token used when it last answered. */
+  /** The key that each HSM token used in its last response. */
   readonly #present = new Map<string, HsmKeyReference>();
   readonly #kept = new Map<StoredKind, StoredKeyRecord>();
 
-  /** Notes the key that a token has just used. @returns whether it is another one than before. */
+  /**
+   * Records the key that an HSM token has just used.
+   * @returns whether the key has changed.
+   */
   uses(name: string, key: HsmKeyReference): boolean {
     const before = this.#present.get(name);
     if (before !== undefined && isSame(before, key)) return false;
     this.#present.set(name, key);
-    // What the one before could decrypt says nothing about this one.
+    // Decryption results of the previous key do not apply to the new one.
     if (before !== undefined) for (const { opened } of this.#kept.values()) opened.delete(name);
     return true;
   }
 
-  /** Notes by which keys something was encrypted that the server stores. */
+  /** Records the HSM keys with which a stored key has just been encrypted. */
   encrypted(kind: StoredKind, keys: HsmKeysByTokenName): void {
     this.#kept.set(kind, { keys, opened: new Map() });
   }
 
   /**
-   * Notes by which keys something had been encrypted that the server has stored.
-   * @returns where to note which tokens have decrypted their shares.
+   * Records the HSM keys with which a decrypted stored key had been encrypted.
+   * @returns the map in which to record whether each HSM token decrypted its share.
    */
   decrypted(kind: StoredKind, keys: HsmKeysByTokenName): Map<string, boolean> {
     const before = this.#kept.get(kind);
-    // Until the tokens have answered again, they are taken to do as they did with the same.
+    // If the HSM keys are the same, keep the earlier results until the tokens respond again.
     const opened = new Map(before !== undefined && areSame(before.keys, keys) ? before.opened : []);
     this.#kept.set(kind, { keys, opened });
     return opened;
   }
 
   /**
-   * The key that a token has: the one that it used, and before it has answered the one that took part in what is stored.
-   * So nothing is re-encrypted without a token only because that is away.
+   * Returns the key that an HSM token last used or, before its first response, the one named in the stored keys. This
+   * prevents a re-encryption without a token that is merely unavailable.
    */
   keyOf(name: string): HsmKeyReference | undefined {
     return this.#present.get(name) ?? [...this.#kept.values()].map(({ keys }) => keys.get(name)).find(Boolean);
   }
 
-  /** Whether a token was seen not to decrypt its share of something that is stored. */
+  /** Reports whether an HSM token has failed to decrypt its share of a stored key. */
   isRefuted(name: string): boolean {
     return [...this.#kept.values()].some(({ opened }) => opened.get(name) === false);
   }
 
-  /** Whether a token took no part in something that is stored, or is another one now, or has another key. */
+  /**
+   * Reports whether an HSM token has no usable share of some stored key: it took no part, or it or its key was
+   * replaced.
+   */
   lacks(name: string): boolean {
     const present = this.#present.get(name);
     return [...this.#kept.values()].some(({ keys, opened }) => {
@@ -186,7 +202,7 @@ class ShareHolderTracker {
     });
   }
 
-  /** Whether something that is stored has a share under the token's name. */
+  /** Reports whether a stored key has a share under the HSM token's name. */
   isNamed(name: string): boolean {
     return [...this.#kept.values()].some(({ keys }) => keys.has(name));
   }
@@ -208,27 +224,27 @@ function isSame(one: HsmKeyReference, other: HsmKeyReference): boolean {
   );
 }
 
-/** What the server keeps, each in a place of its own, and re-encrypts by itself: its root key and its recovery key. */
+/** The two keys that the server stores separately, and re-encrypts by itself. */
 type StoredKind = 'root key' | 'recovery key';
 
-/** What the server encrypts to see whether the seal works, in its health checks and by `bao operator diagnose`. */
+/** Prefixes of the plaintexts with which health checks and `bao operator diagnose` test the seal. */
 const PROBES = ['Heartbeat ', 'diagnose-'].map((text) => Buffer.from(text));
-/** What a peer that joins has to decrypt to be let in: 24 random bytes, 16 with earlier servers. */
+/** The sizes of the challenge that a joining peer must decrypt: 24 random bytes, or 16 with earlier servers. */
 const CHALLENGE_BYTES = [16, 24];
 const SHA256_DIGITS = 64;
 
 /**
- * What OpenBao 2.7.2 does with a plaintext that it has encrypted; undefined for all that it does not keep, or never
- * re-encrypts, such as the checksums in a snapshot. What nobody knows is taken for something that it keeps. No text is
- * made of the bytes, which could not be wiped.
+ * Identifies the stored key in a plaintext from OpenBao 2.7.2. Returns undefined for data that the server does not
+ * store or never re-encrypts, such as snapshot checksums. Unrecognised data counts as the recovery key. The bytes are
+ * never converted to a string, which could not be wiped.
  */
 export function detectStoredKeyType(plaintext: Uint8Array): StoredKind | undefined {
   const { length } = plaintext;
-  // The root key is in a list of base64: ["...
+  // The root key is in a JSON list of base64 strings: ["...
   if (plaintext[0] === 0x5b && plaintext[1] === 0x22) return 'root key';
   if (length === 1 || CHALLENGE_BYTES.includes(length)) return undefined;
   if (PROBES.some((probe) => probe.equals(plaintext.subarray(0, probe.length)))) return undefined;
-  // As sha256sum writes them: the digits, two blanks, the name.
+  // Checksums in sha256sum's format: the digits, two spaces, the name.
   if (length > SHA256_DIGITS && plaintext[SHA256_DIGITS] === 0x20 && plaintext[SHA256_DIGITS + 1] === 0x20) {
     return undefined;
   }

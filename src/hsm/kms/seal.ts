@@ -31,19 +31,19 @@ import {
   HsmTokenGroup,
 } from './hsm-token-group.ts';
 
-/** A configured seal: what the server calls a wrapper. */
+/** A configured seal, which the server calls a wrapper. */
 export class HsmSeal {
   readonly settings: SealSettings;
   readonly #tokens: readonly HsmTokenClient[];
   readonly #group: HsmTokenGroup;
   readonly #watch: SealHealthMonitor;
   readonly #log: PluginLogger;
-  /** Settles when every token has been asked for its share of what was decrypted. */
+  /** Settles once every HSM token has been asked for its share of each decrypted stored key. */
   #asked: Promise<unknown> = Promise.resolve();
-  /** The id of a blob that all tokens took part in, for as long as none has another key. */
+  /** The cached key ID for blobs encrypted by all HSM tokens. Reset when a token's key changes. */
   #wholeId: string | undefined;
 
-  /** @param tell is told which tokens are missing, for whoever looks at the process. */
+  /** @param tell called with the seal's health, for the process title. */
   constructor(
     settings: SealSettings,
     tokens: readonly HsmTokenClient[],
@@ -67,8 +67,8 @@ export class HsmSeal {
   }
 
   /**
-   * What a blob would bear that all tokens took part in, each with the key that it has now. The server re-encrypts what
-   * bears another one, and asks after an encryption and mostly a decryption: by these the tokens are known.
+   * Returns the key ID of a blob encrypted by all HSM tokens with their current keys. The server re-encrypts blobs with
+   * any other ID. It calls this after an encryption and usually a decryption, which have identified the tokens.
    */
   async keyId(): Promise<string> {
     await this.#asked;
@@ -77,9 +77,9 @@ export class HsmSeal {
   }
 
   /**
-   * Loads the libraries. A token that is away, or a library that hangs, is no fault of the configuration, and may be
-   * well again when it is needed; a file that is no PKCS#11 library never will.
-   * @throws QuorateError `hsm-library-invalid` when fewer libraries load than it takes to decrypt.
+   * Loads the libraries. An unavailable HSM token or a hanging library is not a configuration error and may recover in
+   * time; a file that is not a PKCS#11 library never will.
+   * @throws QuorateError `hsm-library-invalid` if fewer libraries load than decryption needs.
    */
   async load(): Promise<void> {
     const answers = await this.#group.askAll((token) => token.load());
@@ -90,8 +90,8 @@ export class HsmSeal {
   }
 
   /**
-   * A full round trip on every token, for the log alone: what would make sys/init fail is to be seen at the start.
-   * Nothing is refused for it, since a server that is initialised opens once enough tokens are back.
+   * Runs a round trip on every HSM token and only logs a failure, so that problems that would break sys/init show at
+   * start-up. It does not fail, because an initialised server unseals once enough tokens are back.
    */
   async lookAhead(): Promise<void> {
     try {
@@ -103,8 +103,9 @@ export class HsmSeal {
   }
 
   /**
-   * A full round trip on the tokens. @param needed how many have to succeed.
-   * @throws QuorateError `not-ready`; `document-invalid` when two of them are one.
+   * Runs a round trip on every HSM token.
+   * @param needed the number that must succeed.
+   * @throws QuorateError `not-ready`; `document-invalid` if the same token is configured twice.
    */
   async prove(needed: number): Promise<void> {
     const answers = await this.#group.askAll((token) => token.ask('prove', {}));
@@ -112,8 +113,9 @@ export class HsmSeal {
   }
 
   /**
-   * Encrypts under a fresh data key, of which each token encrypts its part.
-   * @throws QuorateError `not-ready` when fewer than `encrypt_min` tokens did; `document-invalid` when two of them are one.
+   * Encrypts under a fresh data key, of which each HSM token encrypts one share.
+   * @throws QuorateError `not-ready` if fewer than `encrypt_min` tokens succeed; `document-invalid` if the same token
+   * is configured twice.
    */
   async encrypt(plaintext: Uint8Array, aad: Uint8Array): Promise<BlobInfo> {
     const { threshold, encryptMin } = this.settings;
@@ -154,8 +156,8 @@ export class HsmSeal {
   }
 
   /**
-   * Decrypts with the first tokens that answer, as many as the blob needs. The caller wipes the result.
-   * @throws QuorateError `not-ready` (too few tokens), `hsm-decryption-failed` (the blob).
+   * Decrypts with the first HSM tokens that respond, as many as the blob needs. The caller wipes the result.
+   * @throws QuorateError `not-ready` (too few tokens), `hsm-decryption-failed` (a bad blob).
    */
   async decrypt(blob: BlobInfo, aad: Uint8Array): Promise<Uint8Array> {
     const envelope = readEnvelope(blob);
@@ -179,8 +181,8 @@ export class HsmSeal {
   }
 
   /**
-   * Settles as soon as the answers suffice; what comes later is wiped.
-   * @returns the plaintext, and what each token has answered, when all have.
+   * Collects decrypted shares, and resolves as soon as they suffice. Later shares are wiped.
+   * @returns the plaintext, and a promise of all HSM tokens' results.
    */
   #collect(
     envelope: SealEnvelope,
@@ -219,8 +221,8 @@ export class HsmSeal {
           throw new QuorateError(
             'hsm-decryption-failed',
             got === 1
-              ? 'the token decrypted its part, but the result is not the key: what the server stored was modified'
-              : `${got} tokens decrypted their parts, but these do not form the key: what the server stored was modified`,
+              ? "the HSM token decrypted its share, but the result is not the data key: the server's stored data was modified"
+              : `${got} HSM tokens decrypted their shares, but these do not form the data key: the server's stored data was modified`,
           );
         })
         .catch((error: unknown) => {
@@ -229,7 +231,10 @@ export class HsmSeal {
     });
   }
 
-  /** Notes which keys the tokens have used. @throws QuorateError `document-invalid` when two tokens are one. */
+  /**
+   * Records the keys that the HSM tokens used.
+   * @throws QuorateError `document-invalid` if a token is configured twice.
+   */
   #recognise(answers: readonly HsmTokenCallSuccess<HsmKeyInSlot>[]): void {
     for (const [index, { token, value }] of answers.entries()) {
       const twin = answers.slice(0, index).find((other) => isOneToken(other, { token, value }));
@@ -253,12 +258,12 @@ export class HsmSeal {
   }
 }
 
-/** Whether a token's answer tells if it can decrypt its share: where it is away nobody knows. */
+/** Reports whether a result shows if the HSM token can decrypt its share. That is unknown for an unavailable token. */
 function isConclusive(answer: HsmTokenCallResult<unknown>): boolean {
   return 'value' in answer || answer.code === 'hsm-decryption-failed';
 }
 
-/** The slot counts too: there are libraries that give the same serial number, or none, to all their tokens. */
+/** Compares the slot too, because some libraries report the same serial number, or none, for all their tokens. */
 function isOneToken(one: HsmTokenCallSuccess<HsmKeyInSlot>, other: HsmTokenCallSuccess<HsmKeyInSlot>): boolean {
   return (
     one.value.serial === other.value.serial &&

@@ -6,7 +6,7 @@ import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
 import type { HsmTokenSettings } from './configuration.ts';
 import { HsmTokenSession } from './hsm-token-session.ts';
 
-/** What a token's thread is asked, and what each answer is. */
+/** The request and response types of an HSM token's thread. */
 export interface HsmWorkerMethods {
   readonly load: { readonly ask: object; readonly answer: undefined };
   readonly prove: { readonly ask: object; readonly answer: HsmKeyInSlot };
@@ -29,24 +29,24 @@ export type HsmWorkerRequest = {
 export type HsmWorkerReply =
   | { readonly id: number; readonly answer: HsmWorkerMethods[HsmWorkerMethodName]['answer'] }
   | { readonly id: number; readonly failure: { readonly code: ErrorCode; readonly message: string } };
-/** What a thread says unasked, also before a login that never ends. */
+/** An unsolicited message from a thread. It is also sent before a login, which may never return. */
 export interface PinAttemptHistoryMessage {
   readonly pins: PinAttemptHistory;
 }
 
-/** What a thread is started with. */
+/** The data with which a thread is started. */
 export interface HsmWorkerStartupData {
   readonly settings: HsmTokenSettings;
-  /** What those before it have learnt. */
+  /** The PIN attempts of earlier workers. */
   readonly pins: PinAttemptHistory;
-  /** Where the compiled addon waits; bin/build-kms.ts has it loaded from there. */
+  /** The path of the unpacked addon. bin/build-kms.ts makes the thread load it from there. */
   readonly addon: string;
 }
 
-/** The body of a token's thread: answers one request after the other. */
+/** Runs an HSM token's thread, which handles one request at a time. */
 function serveToken(): void {
   const port = parentPort;
-  if (port === null) throw new QuorateError('bug', 'a token is served in a thread of its own');
+  if (port === null) throw new QuorateError('bug', 'the HSM token worker was started in the main thread');
   const { settings, pins } = workerData as HsmWorkerStartupData;
   const memory = new PinLockoutGuard(pins, (known) => {
     port.postMessage({ pins: known } satisfies PinAttemptHistoryMessage);
@@ -64,7 +64,7 @@ function reply(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerRepl
   try {
     return { id, answer: perform(token, request) };
   } catch (error) {
-    // Nothing but words of our own leaves the thread.
+    // Only quorate's own messages leave the thread.
     const failure = isQuorateError(error)
       ? { code: error.code, message: error.message }
       : {
@@ -99,6 +99,9 @@ function perform(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerMe
   }
 }
 
-/* The program of a token's thread. It is separate from the main thread's, so that none holds in memory what it never runs. */
+/*
+ * The entry point of an HSM token's thread. It is separate from the main thread's, so that neither keeps unused code in
+ * memory.
+ */
 
 serveToken();

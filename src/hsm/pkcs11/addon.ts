@@ -7,10 +7,10 @@ import { PLATFORM } from '../../core/platform/system.ts';
 export type Pkcs11js = typeof import('pkcs11js');
 
 /**
- * Loads pkcs11js, whose compiled part not every installation has: the copy with a prebuilt addon that quorate brings
- * for the platform that it was built on, else the optional npm package, compiled when it was installed. Constants such as `CKM_AES_GCM` are
- * properties of what is returned, as is the class `PKCS11`.
- * @throws QuorateError `program-missing` when neither loads here.
+ * Loads pkcs11js, whose compiled addon is missing from some installations. Tries the prebuilt copy that quorate ships
+ * for its build platform, then the optional npm package, which is compiled on installation. The result has the class
+ * `PKCS11` and constants such as `CKM_AES_GCM`.
+ * @throws QuorateError `program-missing` if neither loads.
  */
 export function loadPkcs11js(): Pkcs11js {
   const require = createRequire(import.meta.url);
@@ -19,7 +19,7 @@ export function loadPkcs11js(): Pkcs11js {
     try {
       return require(name) as Pkcs11js;
     } catch {
-      // Absent, or built for another system or C library: the other one may do.
+      // Missing, or built for another system or C library: try the next one.
     }
   }
   throw new QuorateError('program-missing', 'the PKCS#11 addon, which quorate needs for an HSM, cannot be loaded', {

@@ -10,10 +10,10 @@ export const P256_PARAMETERS = Uint8Array.of(0x06, 0x08, 0x2a, 0x86, 0x48, 0xce,
 const POINT_BYTES = 65;
 const SIGNATURE_BYTES = 64;
 const SHARED_SECRET_BYTES = 32;
-/** An OCTET STRING of 65 bytes, in DER. */
+/** The DER header of a 65-byte OCTET STRING. */
 const OCTETS = Uint8Array.of(0x04, POINT_BYTES);
 
-/** See `Session.pointP256`. Tokens give the point as an OCTET STRING (PKCS#11 2.40), older ones as it is. */
+/** See `Pkcs11Session.pointP256`. Tokens wrap the point in an OCTET STRING (PKCS#11 2.40); older ones return it raw. */
 export function readP256Point(p: Pkcs11js, module: PKCS11, session: Handle, key: Handle): Uint8Array | undefined {
   const value = readAttribute(module, session, key, p.CKA_EC_POINT);
   if (typeof value === 'string') return undefined;
@@ -22,7 +22,10 @@ export function readP256Point(p: Pkcs11js, module: PKCS11, session: Handle, key:
   return point.length === POINT_BYTES && point[0] === 0x04 ? point : undefined;
 }
 
-/** See `Session.signP256`. @throws QuorateError as `toPkcs11Error`; `hsm-failed` when what comes back is no signature. */
+/**
+ * See `Pkcs11Session.signP256`.
+ * @throws QuorateError as `toPkcs11Error`; `hsm-failed` if the result is not 64 bytes.
+ */
 export function signP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Handle, digest: Uint8Array): Uint8Array {
   callPkcs11('C_SignInit', () => {
     module.C_SignInit(session, { mechanism: p.CKM_ECDSA }, key);
@@ -33,8 +36,8 @@ export function signP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Hand
 }
 
 /**
- * See `Session.deriveP256`. What is derived is a session object that can be read, and is destroyed at once.
- * @throws QuorateError as `toPkcs11Error`; `hsm-failed` when the token does not give 32 bytes.
+ * See `Pkcs11Session.deriveP256`. The secret is derived as a readable session object, which is destroyed at once.
+ * @throws QuorateError as `toPkcs11Error`; `hsm-failed` if the HSM token does not return 32 bytes.
  */
 export function deriveP256SharedSecret(
   p: Pkcs11js,

@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 
-/** What a call of the library said: the name of its CKR value, or undefined when it was no answer of the library at all. */
+/** The CKR value that a library call returned. */
 interface Pkcs11ReturnValue {
-  /** `CKR_PIN_INCORRECT`; a value that has no name here is written as `CKR 0x80000123`. */
+  /** Such as `CKR_PIN_INCORRECT`, or `CKR 0x80000123` for an unknown value. */
   readonly name: string;
 }
 
@@ -15,7 +15,10 @@ const NEWER: Readonly<Record<number, string>> = {
   0x202: 'CKR_OPERATION_CANCEL_FAILED',
 };
 
-/** The CKR value in what pkcs11js threw, whose message is `CKR_NAME` or, from some of its methods, `CKR_NAME:NUMBER`. */
+/**
+ * Extracts the CKR value from a pkcs11js error, whose message is `CKR_NAME` or, from some methods, `CKR_NAME:NUMBER`.
+ * Returns undefined for other errors.
+ */
 export function readPkcs11ReturnValue(error: unknown): Pkcs11ReturnValue | undefined {
   if (!(error instanceof Error)) return undefined;
   const match = /^(CKR_[A-Z0-9_]+)(?::(\d+))?/.exec(error.message);
@@ -40,7 +43,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'pin-wrong',
       words: 'the HSM token refused the PIN',
-      hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
+      hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. Run quorate hsm tokens to see the lockout state.',
     },
   ],
   [
@@ -52,7 +55,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    // One that is being set up gets its PIN after its name: no PIN was compared.
+    // An HSM token that is being initialised gets its PIN after its label, so no PIN was compared.
     named('USER_PIN_NOT_INITIALIZED'),
     {
       code: 'hsm-token-uninitialised',
@@ -73,7 +76,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'hsm-token-missing',
       words: 'the HSM token is not available',
-      hint: 'Check that the HSM is connected, powered on and reachable. quorate hsm tokens lists the available tokens.',
+      hint: 'Check that the HSM is connected, powered on and reachable. Run quorate hsm tokens to list the available tokens.',
     },
   ],
   [
@@ -120,7 +123,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
   ],
 ];
 
-/** What C_Login can fail with for a reason that is not the PIN, besides those of a device or a session that is away. */
+/** C_Login errors that are unrelated to the PIN, besides those of a missing device or lost session. */
 const NOT_THE_PIN = new Set(
   named(
     'HOST_MEMORY DEVICE_MEMORY FUNCTION_NOT_SUPPORTED SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED SESSION_READ_ONLY_EXISTS USER_ANOTHER_ALREADY_LOGGED_IN USER_TOO_MANY_TYPES USER_TYPE_INVALID USER_PIN_NOT_INITIALIZED',
@@ -128,23 +131,27 @@ const NOT_THE_PIN = new Set(
 );
 const AWAY: ReadonlySet<string> = new Set(['hsm-token-missing', 'hsm-session-lost']);
 
-/** How some tokens refuse a tampered text: SoftHSM 2.6.1 answers CKR_GENERAL_ERROR, as it does to real failures. */
+/**
+ * Generic errors with which some HSM tokens reject a tampered ciphertext. SoftHSM 2.6.1 returns CKR_GENERAL_ERROR, as
+ * it does for real failures.
+ */
 const VAGUE = new Set(named('GENERAL_ERROR FUNCTION_FAILED DATA_INVALID DATA_LEN_RANGE ARGUMENTS_BAD'));
 
 /**
- * What a failed call of the library means, always with the name of its CKR value in the message:
+ * Converts a failed library call to an error whose message names the CKR value:
  *
  * - `pin-wrong`, `pin-locked`, `pin-unusable`: never try the same PIN again.
- * - `pin-unclear`: from `C_Login` alone; the token did not say why it failed, and may have counted a wrong PIN. As those.
- * - `hsm-token-uninitialised`: it has no PIN yet, and was not given one to compare.
- * - `hsm-token-missing`: removed or unreachable; `reinitialise` the library, and look again.
- * - `hsm-session-lost`: this session, or the whole library, was closed by another; open a new one.
- * - `hsm-mechanism-missing`, `hsm-key-unfit`: trying again changes nothing.
- * - `hsm-decryption-failed`: the text, the key, the IV or the additional data are not those of the encryption. From
- *   `C_Decrypt` also where the token answered so vaguely that its own failure is possible; the message says so.
- * - `hsm-failed`: anything else (the device, memory, a vendor's own value): may be gone at the next try.
+ * - `pin-unclear`: only from `C_Login`; the token gave no reason and may have counted a wrong PIN. Treat as above.
+ * - `hsm-token-uninitialised`: the token has no PIN yet, so none was compared.
+ * - `hsm-token-missing`: removed or unreachable; `reinitialise` the library and search again.
+ * - `hsm-session-lost`: another caller closed this session or the whole library; open a new session.
+ * - `hsm-mechanism-missing`, `hsm-key-unfit`: retrying does not help.
+ * - `hsm-decryption-failed`: the ciphertext, key, IV or additional data differ from those of the encryption.
+ * - `hsm-failed`: anything else (device, memory, a vendor-defined value); may be transient.
  *
- * Never carries the library's own text, a PIN, or data. @param call such as `C_Login`.
+ * A generic error from `C_Decrypt` also gives `hsm-decryption-failed`; its message says that the token may have failed
+ * instead. The error never contains the library's own text, a PIN or data.
+ * @param call such as `C_Login`.
  */
 export function toPkcs11Error(call: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
@@ -154,7 +161,7 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
     return new QuorateError('bug', `${call} was called wrongly (${kind})`);
   }
   const { name } = answer;
-  // SoftHSM 2.6.1 says so of an OAEP hash that it does not do.
+  // SoftHSM 2.6.1 returns this for an unsupported OAEP hash.
   const meant = name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
   const known = MEANINGS.find(([names]) => names.includes(meant))?.[1];
   if (call === 'C_Login' && !NOT_THE_PIN.has(name) && !isOfLogin(known?.code)) {
@@ -162,7 +169,7 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
       'pin-unclear',
       `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`,
       {
-        hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
+        hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. Run quorate hsm tokens to see the lockout state.',
       },
     );
   }
@@ -184,7 +191,7 @@ function isOfLogin(code: ErrorCode | undefined): boolean {
   return code !== undefined && (code.startsWith('pin-') || AWAY.has(code));
 }
 
-/** Runs one call of the library, and throws `toPkcs11Error` what it throws. */
+/** Runs one library call, and converts its errors with `toPkcs11Error`. */
 export function callPkcs11<T>(call: string, work: () => T): T {
   try {
     return work();

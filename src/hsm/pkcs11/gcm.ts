@@ -4,21 +4,26 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Pkcs11js } from './addon.ts';
 import { buildAesGcmMechanism, GCM_IV_BYTES, GCM_TAG_BYTES } from './mechanisms.ts';
 
-/** What AES-GCM made. */
+/** The result of an AES-GCM encryption. */
 export interface GcmCiphertext {
-  /** As the token used it, which need not be the one that was given. */
+  /** The IV that the HSM token used, which may differ from the one supplied. */
   readonly iv: Uint8Array;
-  /** The ciphertext and then the 16 bytes of the tag. */
+  /** The ciphertext, followed by the 16-byte tag. */
   readonly ciphertext: Uint8Array;
 }
 
-/** C_EncryptInit with C_Encrypt, and C_DecryptInit with C_Decrypt. @param room bytes of the longest answer. */
+/**
+ * C_EncryptInit with C_Encrypt, and C_DecryptInit with C_Decrypt.
+ * @param room the output buffer's size in bytes.
+ */
 interface Ciphering {
   encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array;
   decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, room: number): Uint8Array;
 }
 
-/** What a token is given for an IV, in the order in which it is tried: those that insist on making it take zeros, or none. */
+/**
+ * The kinds of IV to pass, in the order they are tried. HSM tokens that generate their own IV require zeros, or none.
+ */
 const IV_STRATEGIES = ['random', 'zeros', 'none'] as const;
 type IvStrategy = (typeof IV_STRATEGIES)[number];
 
@@ -26,8 +31,8 @@ type IvStrategy = (typeof IV_STRATEGIES)[number];
 const MAX_APPENDED_IV_BYTES = 16;
 
 /**
- * AES-GCM with one session. Tokens disagree about who makes the IV, and where it is told. How this one does it is found out
- * by trying, and remembered.
+ * AES-GCM on one session. HSM tokens differ in whether they generate the IV and where they return it. The working
+ * strategy is found by trial and remembered.
  */
 export class Pkcs11GcmCipher {
   readonly #pkcs11js: Pkcs11js;
@@ -39,7 +44,7 @@ export class Pkcs11GcmCipher {
     this.#ciphering = ciphering;
   }
 
-  /** See `Session.encryptGcm`. */
+  /** See `Pkcs11Session.encryptGcm`. */
   encrypt(key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
     let first: unknown;
     for (const given of this.#order) {
@@ -49,14 +54,14 @@ export class Pkcs11GcmCipher {
         return text;
       } catch (error) {
         first ??= error;
-        // Anything else has nothing to do with the IV.
+        // Other errors are unrelated to the IV.
         if (!isQuorateError(error, 'hsm-mechanism-missing') && !isQuorateError(error, 'hsm-failed')) break;
       }
     }
     throw first;
   }
 
-  /** See `Session.decryptGcm`. */
+  /** See `Pkcs11Session.decryptGcm`. */
   decrypt(key: Handle, { iv, ciphertext }: GcmCiphertext, aad: Uint8Array): Uint8Array {
     const mechanism = buildAesGcmMechanism(this.#pkcs11js, Buffer.from(iv), aad);
     return this.#ciphering.decrypt(mechanism, key, ciphertext, ciphertext.length);
@@ -75,9 +80,9 @@ export class Pkcs11GcmCipher {
         `the HSM token returned ${made.length} bytes of AES-GCM ciphertext for ${plaintext.length} bytes of plaintext; expected ${length}`,
       );
     }
-    // Read only now: the token may have written its own over the one given.
+    // Read the IV only now: the HSM token may have overwritten it with its own.
     const used = appended === 0 ? new Uint8Array(iv) : made.slice(length);
-    // Zeros would be the IV of the next encryption too, which gives away what AES-GCM hides.
+    // A zero IV would be reused by the next encryption, which breaks AES-GCM.
     if (used.every((byte) => byte === 0)) {
       throw new QuorateError(
         'hsm-mechanism-missing',

@@ -7,16 +7,17 @@ import { toBufferView } from './mechanisms.ts';
 
 export interface HsmKeySpec {
   readonly label: string;
-  /** CKA_ID: 1 byte or more. A pair has the same on both keys. */
+  /** CKA_ID, at least 1 byte. Both keys of a pair have the same ID. */
   readonly id: Uint8Array;
   readonly bits: number;
 }
 
-/** 65537, which every RSA pair has that an HSM makes. */
+/** 65537, the public exponent of HSM-generated RSA keys. */
 export const RSA_PUBLIC_EXPONENT = Uint8Array.of(1, 0, 1);
 
 /**
- * How tokens refuse a template. tpm2-pkcs11 1.9 says CKR_GENERAL_ERROR where it stumbles over a right that is not given.
+ * The errors with which HSM tokens reject a template. tpm2-pkcs11 1.9 returns CKR_GENERAL_ERROR for a usage attribute
+ * set to false.
  */
 const TEMPLATE_REFUSED = new Set(
   [
@@ -25,7 +26,7 @@ const TEMPLATE_REFUSED = new Set(
   ].map((name) => `CKR_${name}`),
 );
 
-/** Has a key made with all that it must not do, or, where a token refuses to be told, without. */
+/** Generates a key with every unneeded usage disabled. If the HSM token rejects that template, retries without them. */
 function generateWithStrictTemplate<T>(
   call: string,
   module: PKCS11,
@@ -36,7 +37,7 @@ function generateWithStrictTemplate<T>(
   try {
     return make(true);
   } catch (error) {
-    // Where the key is there all the same, another would be a second one of its name.
+    // If the key was created despite the error, a retry would create a duplicate.
     if (
       !TEMPLATE_REFUSED.has(readPkcs11ReturnValue(error)?.name ?? '') ||
       findPkcs11Objects(module, session, id).length > 0
@@ -47,7 +48,10 @@ function generateWithStrictTemplate<T>(
   }
 }
 
-/** See `Session.generateAes`. @throws QuorateError as `toPkcs11Error`. */
+/**
+ * See `Pkcs11Session.generateAes`.
+ * @throws QuorateError as `toPkcs11Error`.
+ */
 export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): Handle {
   const template = (strict: boolean): Template => [
     ...privateKeyTemplate(p, label, id),
@@ -65,7 +69,10 @@ export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { labe
   );
 }
 
-/** See `Session.generateRsa`. @throws QuorateError as `toPkcs11Error`. */
+/**
+ * See `Pkcs11Session.generateRsa`.
+ * @throws QuorateError as `toPkcs11Error`.
+ */
 export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): KeyPair {
   const publicTemplate = (strict: boolean): Template => [
     ...baseKeyTemplate(p, label, id),
@@ -89,7 +96,10 @@ export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { labe
   );
 }
 
-/** See `Session.generateP256`. @throws QuorateError as `toPkcs11Error`. */
+/**
+ * See `Pkcs11Session.generateP256`.
+ * @throws QuorateError as `toPkcs11Error`.
+ */
 export function generateP256(
   p: Pkcs11js,
   module: PKCS11,
@@ -116,7 +126,7 @@ export function generateP256(
   );
 }
 
-/** What every key has that is to stay on the token. */
+/** Returns the attributes of every key that must never leave the HSM token. */
 function privateKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
   return [
     { type: p.CKA_PRIVATE, value: true },

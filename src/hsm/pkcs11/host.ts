@@ -12,8 +12,8 @@ import {
 } from './ipc-messages.ts';
 
 /*
- * The process that holds a PKCS#11 library for `isolated-library.ts`: a program of its own, started with an IPC channel. It ends
- * when the channel closes. A vendor's library may hang or crash here; who asked notices, and kills it.
+ * The child process that hosts a PKCS#11 library for `isolated-library.ts`. It is started with an IPC channel and exits
+ * when that closes. If a vendor's library hangs or crashes here, the parent notices and kills the process.
  */
 
 let library: Pkcs11Library | undefined;
@@ -41,7 +41,7 @@ function answer({ on, method, args }: Pkcs11ChildProcessRequest): unknown {
 }
 
 function become({ uid, gids }: UnixUserAndGroupIds): void {
-  // The addon is quorate's, which that user may have no right to read.
+  // Load quorate's addon first, because the target user may not be allowed to read it.
   loadPkcs11js();
   process.setgroups?.([...gids]);
   process.setgid?.(gids[0] ?? uid);
@@ -75,5 +75,5 @@ process.on('message', (request: Pkcs11ChildProcessRequest) => {
 process.on('disconnect', () => {
   library?.close();
 });
-// Ctrl-C goes to the whole group: whoever asked decides, and ends this process.
+// Ctrl-C reaches the whole process group. The parent handles it and terminates this process.
 process.on('SIGINT', () => undefined);

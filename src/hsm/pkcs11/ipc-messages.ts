@@ -4,13 +4,15 @@ import { Secret } from '../../core/secret.ts';
 import type { Pkcs11Library } from './library.ts';
 import type { Pkcs11Session } from './session.ts';
 
-/** Whom a process runs as; the first group is the user's own. */
+/** The user that a process runs as. The first group is the primary group. */
 export interface UnixUserAndGroupIds {
   readonly uid: number;
   readonly gids: readonly number[];
 }
 
-/** What is asked of the process that holds the library: `on` is the library, or the number of a session. */
+/**
+ * A request to the process that hosts the library. `on` is the target: the process, the library or a session number.
+ */
 export interface Pkcs11ChildProcessRequest {
   readonly id: number;
   readonly on: 'process' | 'library' | number;
@@ -18,7 +20,7 @@ export interface Pkcs11ChildProcessRequest {
   readonly args: readonly unknown[];
 }
 
-/** `ms` is the time that the call took in the library, without the way to and fro. */
+/** A response. `ms` is the time spent in the library, excluding IPC. */
 export type Pkcs11ChildProcessReply = { readonly id: number; readonly ms: number } & (
   | { readonly value: unknown }
   | { readonly error: { readonly code: ErrorCode; readonly message: string } & QuorateErrorDetails }
@@ -26,7 +28,7 @@ export type Pkcs11ChildProcessReply = { readonly id: number; readonly ms: number
 
 type Later<T> = T extends (...args: infer A) => infer R ? (...args: A) => Promise<R> : never;
 
-/** The methods of the library that another process answers; sessions are opened and closed by the parent's side. */
+/** The library methods that are forwarded to the child process. The parent handles opening and closing separately. */
 export type Pkcs11LibraryMethod = Exclude<
   { [K in keyof Pkcs11Library]: Pkcs11Library[K] extends (...args: never) => unknown ? K : never }[keyof Pkcs11Library],
   'openSession' | 'close'
@@ -34,12 +36,14 @@ export type Pkcs11LibraryMethod = Exclude<
 
 export type Pkcs11SessionMethod = Exclude<keyof Pkcs11Session, 'close'>;
 
-/** A session of another process; its methods are those of `Pkcs11Session`, with promises. */
+/** A session in the child process, with asynchronous versions of the `Pkcs11Session` methods. */
 export type OutOfProcessPkcs11Session = { readonly [K in Pkcs11SessionMethod]: Later<Pkcs11Session[K]> };
 
 const isPlain = (value: object): boolean => Object.getPrototypeOf(value) === Object.prototype;
 
-/** Secrets travel as their bytes, in the pipe between two processes of ours. The bytes are the caller's to wipe. */
+/**
+ * Replaces secrets with their bytes, for the pipe to quorate's child process. The caller wipes the copies in `bytes`.
+ */
 export function serialiseSecrets(value: unknown, bytes: Uint8Array[]): unknown {
   if (value instanceof Secret) {
     const copy = value.expose((own) => new Uint8Array(own));
@@ -50,7 +54,7 @@ export function serialiseSecrets(value: unknown, bytes: Uint8Array[]): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, serialiseSecrets(one, bytes)]));
 }
 
-/** Undoes `packed`; the secrets made are added to `secrets`, for who wipes them. */
+/** Reverses `serialiseSecrets`. Adds the new secrets to `secrets`, for the caller to wipe. */
 export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
   if (typeof value !== 'object' || value === null || !isPlain(value)) return value;
   const { secret } = value as { secret?: unknown };
@@ -63,7 +67,7 @@ export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, deserialiseSecrets(one, secrets)]));
 }
 
-/** An error as it is sent; what is no QuorateError is a bug, of which only the kind is told. */
+/** Serialises an error. Anything but a QuorateError is a bug, of which only the name is sent. */
 export function serialiseError(error: unknown): Extract<Pkcs11ChildProcessReply, { error: unknown }>['error'] {
   if (!(error instanceof QuorateError)) {
     return {

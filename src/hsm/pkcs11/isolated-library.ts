@@ -16,35 +16,38 @@ import {
   type Pkcs11SessionMethod,
 } from './ipc-messages.ts';
 
-/** A PKCS#11 library in a process of its own; methods as `Pkcs11Library` has them, with promises. */
+/** A PKCS#11 library in a child process, with asynchronous versions of the `Pkcs11Library` methods. */
 export type OutOfProcessPkcs11Library = {
   readonly [K in Pkcs11LibraryMethod]: (...args: Parameters<Pkcs11Library[K]>) => Promise<ReturnType<Pkcs11Library[K]>>;
 } & {
   readonly path: string;
-  /** Opens a session for `use`, and closes it however that ends. */
+  /** Opens a session for `use`, and always closes it afterwards. */
   withSession<T>(
     token: HsmToken,
     options: Pkcs11SessionOptions,
     use: (session: OutOfProcessPkcs11Session) => Promise<T>,
   ): Promise<T>;
-  /** The milliseconds that the last answer took in the library, without the way to its process and back. */
+  /** Returns the milliseconds that the last call spent in the library, excluding IPC. */
   lastDuration(): number;
-  /** Ends the process. Safe to call twice. */
+  /** Terminates the process. Safe to call twice. */
   readonly close: () => void;
 };
 
 interface RemoteOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
-  /** Whom the library runs as, where whoever asks is root. */
+  /** The user to run the library as, if quorate runs as root. */
   readonly user?: UnixUserAndGroupIds;
-  /** Milliseconds that one answer may take; opening, and making keys and tokens, may take five times as long. Default 60 000. */
+  /**
+   * The timeout per call in milliseconds; five times that for opening, key generation and token initialisation. Default
+   * 60 000.
+   */
   readonly timeout?: number;
-  /** Milliseconds for opening alone, where that is not to wait so long. */
+  /** A separate, shorter timeout for opening, in milliseconds. */
   readonly openTimeout?: number;
 }
 
-/** `openPkcs11LibraryInChildProcess`, with the environment of the command where none is given. */
+/** Like `openPkcs11LibraryInChildProcess`, but defaults to the command's environment. */
 export type Pkcs11LibraryOpener = (
   path: string,
   options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,
@@ -93,14 +96,13 @@ const SLOW: ReadonlySet<string> = new Set([
 const DEFAULT_TIMEOUT_MS = 60_000;
 const SLOW_FACTOR = 5;
 
-/** Variables that a vendor's library has no business with: logins, and what changes how Node runs. */
+/** Variables withheld from a vendor's library: Vault credentials, and those that change how Node runs. */
 const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
 
 /**
- * Loads a library in a process of its own, so that one that hangs or crashes fails the call and nothing else.
- * Every method throws as the one of `Pkcs11Library` or `Session`, and QuorateError `hsm-timeout` when no answer came
- * in time, `hsm-failed` when the process died in the call, `cancelled` when `signal` was aborted; after these the
- * process is gone. The PIN goes to it through a pipe.
+ * Loads a library in a child process, so that a hang or crash fails only the call. The PIN is sent through a pipe.
+ * Methods throw as those of `Pkcs11Library` and `Pkcs11Session` do, and also QuorateError `hsm-timeout`, `hsm-failed`
+ * if the process died during the call, and `cancelled` if `signal` was aborted; after these the process is gone.
  * @throws QuorateError as `openPkcs11Library`.
  */
 export async function openPkcs11LibraryInChildProcess(
@@ -129,7 +131,7 @@ export async function openPkcs11LibraryInChildProcess(
       try {
         return await use(session);
       } finally {
-        // Where the process is gone, so is the session.
+        // If the process has exited, the session is already closed.
         await host.ask(id, 'close', []).catch(() => undefined);
       }
     },
@@ -169,7 +171,7 @@ class Host {
       env: Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
       execArgv: [],
       serialization: 'advanced',
-      // What libraries print is no result of ours, and may say why one does not start.
+      // Capture the library's output: it must stay out of quorate's own, and may explain a failed start.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#words = new PrintedText(this.#child, env);
@@ -223,7 +225,7 @@ class Host {
         args: args.map((arg) => serialiseSecrets(arg, bytes)),
       };
       if (bytes.length > 0) this.#words.close();
-      // The message is serialised when this returns.
+      // send() serialises the message before it returns, so the bytes can be wiped.
       this.#child.send(request, () => undefined);
       for (const one of bytes) one.fill(0);
     });
@@ -248,11 +250,11 @@ class Host {
     this.#ended = error;
     this.#rejectWaiting(error);
     this.#signal.removeEventListener('abort', this.#abort);
-    // It may be stuck in the library, where no other signal is looked at.
+    // The child may be stuck in the library, where it handles no other signal.
     this.#child.kill('SIGKILL');
   }
 
-  /** A timer that is left would keep this process alive. */
+  /** Rejects pending calls and clears their timers, which would keep this process alive. */
   #rejectWaiting(error: QuorateError): void {
     for (const { timer, reject } of this.#waiting.values()) {
       clearTimeout(timer);
@@ -261,7 +263,7 @@ class Host {
     this.#waiting.clear();
   }
 
-  /** An error with what the library has printed, once all of that is here. */
+  /** Waits for the library's remaining output, and adds it to the error. */
   async withWords(error: QuorateError): Promise<QuorateError> {
     await this.#words.whole();
     return this.#words.added(error);
@@ -279,14 +281,14 @@ class Host {
 
 const PRINTED_BYTES = 4096;
 const PRINTED_LINES = 4;
-/** ms that the last words of a process that was ended have to arrive. */
+/** How long to wait for the remaining output of a terminated process. */
 const OUTPUT_DRAIN_TIMEOUT_MS = 500;
-/** Variables that a PIN may be in. */
+/** The names of variables that may contain a PIN. */
 const SECRET_VARIABLE_PATTERN = /PIN|PASS|SECRET|TOKEN|KEY/i;
 
 /**
- * What a vendor's library prints from its start until the first PIN: the reason why it does not start, mostly. Later it is
- * thrown away, as some print all that they are given.
+ * Collects a vendor library's output, which usually explains a failed start. Output is discarded once the first PIN is
+ * sent, because some libraries print all their input.
  */
 class PrintedText {
   readonly #child: ChildProcess;
@@ -304,13 +306,13 @@ class PrintedText {
     }
   }
 
-  /** Hears no more, and forgets what was said. */
+  /** Stops collecting and discards the collected output. */
   close(): void {
     this.#open = false;
     this.#text = '';
   }
 
-  /** Waits until the process, which is ending, can print no more. What it has started may print for longer: not to us. */
+  /** Waits until the exiting process has closed its output. Later output from its children is ignored. */
   async whole(): Promise<void> {
     const streams = [this.#child.stdout, this.#child.stderr];
     await new Promise<void>((resolve) => {
@@ -326,7 +328,7 @@ class PrintedText {
     for (const stream of streams) stream?.destroy();
   }
 
-  /** The same error, with the library's last lines in its hint. */
+  /** Returns the error with the library's last lines of output appended to its hint. */
   added(error: QuorateError): QuorateError {
     const secrets = Object.entries(this.#env).flatMap(([name, value = '']) =>
       SECRET_VARIABLE_PATTERN.test(name) && value !== '' ? [value] : [],

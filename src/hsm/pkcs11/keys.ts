@@ -8,7 +8,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 const KEY_CLASSES = ['secret', 'private', 'public'] as const;
 type KeyClass = (typeof KEY_CLASSES)[number];
 
-/** The boolean attributes of a key that decide how safe it is and what it may do. */
+/** The boolean attributes that determine a key's protection and permitted uses. */
 const KEY_FLAGS = {
   token: 'CKA_TOKEN',
   private: 'CKA_PRIVATE',
@@ -16,7 +16,7 @@ const KEY_FLAGS = {
   alwaysSensitive: 'CKA_ALWAYS_SENSITIVE',
   extractable: 'CKA_EXTRACTABLE',
   neverExtractable: 'CKA_NEVER_EXTRACTABLE',
-  /** Generated on the token, not brought in from outside. */
+  /** Generated on the HSM token, not imported. */
   local: 'CKA_LOCAL',
   modifiable: 'CKA_MODIFIABLE',
   encrypt: 'CKA_ENCRYPT',
@@ -30,21 +30,21 @@ const KEY_FLAGS = {
 
 export type Pkcs11KeyFlag = keyof typeof KEY_FLAGS;
 
-/** A key object on a token. `handle` is valid in the process and session state that it was found in. */
+/** A key object on an HSM token. `handle` is valid only in the process and session state in which it was found. */
 export interface Pkcs11KeyInfo {
   readonly handle: Handle;
   readonly class: KeyClass;
-  /** `AES`, `RSA`, or what CKK_* it is. */
+  /** The CKK_* name without its prefix, such as `AES` or `RSA`. */
   readonly type: string;
   readonly label: string;
   readonly id: Uint8Array;
-  /** Of an AES key or an RSA modulus; undefined where the token does not tell. */
+  /** The size of an AES key or RSA modulus; undefined if the HSM token does not report it. */
   readonly bits: number | undefined;
-  /** undefined where this kind of key has no such attribute, or the token does not tell. */
+  /** A flag is undefined if it does not apply to this key class, or the HSM token does not report it. */
   readonly flags: Readonly<Record<Pkcs11KeyFlag, boolean | undefined>>;
 }
 
-/** Which keys are looked for; all that is given must fit, byte for byte. */
+/** A key search. Every given field must match exactly. */
 export interface Pkcs11KeyQuery {
   readonly label?: string;
   readonly id?: Uint8Array;
@@ -52,7 +52,7 @@ export interface Pkcs11KeyQuery {
   readonly type?: 'AES' | 'RSA' | 'EC';
 }
 
-/** The query for a key by what a configuration or an option says; there, the id is hexadecimal. */
+/** Builds a key query from a label and a hexadecimal ID, as found in configurations and options. */
 export function buildKeyQuery({
   label,
   id,
@@ -89,7 +89,7 @@ export function findPkcs11Objects(module: PKCS11, session: Handle, template: Tem
   }
 }
 
-/** The handles of the keys that fit. Private and secret keys show only after a login. */
+/** Returns the handles of the matching keys. Private and secret keys are visible only after login. */
 export function findKeys(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, query: Pkcs11KeyQuery): Handle[] {
   const classes = query.class === undefined ? KEY_CLASSES : [query.class];
   return classes.flatMap((one) =>
@@ -110,12 +110,13 @@ const keyTypes = ({ CKK_AES, CKK_RSA, CKK_EC }: Pkcs11js): Readonly<Record<'AES'
   EC: CKK_EC,
 });
 
-/** Why an attribute has no value to be read. */
+/** The reason that an attribute cannot be read. */
 export type UnreadableAttributeReason = 'sensitive' | 'absent';
 
 /**
- * One attribute's bytes; `sensitive` when the token will not show it, `absent` when the object has none such.
- * Each is asked for alone, as one that cannot be read fails the whole call. @throws QuorateError as `toPkcs11Error`.
+ * Reads one attribute. Returns `sensitive` if the HSM token refuses to reveal it, and `absent` if the object lacks it.
+ * Reading it alone matters, because one unreadable attribute fails a whole call.
+ * @throws QuorateError as `toPkcs11Error`.
  */
 export function readAttribute(
   module: PKCS11,
@@ -135,7 +136,7 @@ export function readAttribute(
   }
 }
 
-/** What every key has, and what each class has besides (PKCS#11 2.40, 4.6 to 4.10). */
+/** The attributes common to all keys, and those of each class (PKCS#11 2.40, 4.6 to 4.10). */
 const EVERY = ['CKA_KEY_TYPE', 'CKA_LABEL', 'CKA_ID', 'CKA_TOKEN', 'CKA_PRIVATE', 'CKA_MODIFIABLE', 'CKA_LOCAL'];
 const GUARDED = ['CKA_SENSITIVE', 'CKA_ALWAYS_SENSITIVE', 'CKA_EXTRACTABLE', 'CKA_NEVER_EXTRACTABLE', 'CKA_DERIVE'];
 const BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
@@ -148,7 +149,7 @@ const BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
 };
 
 /**
- * Reads all that `Pkcs11KeyInfo` holds: a few questions to the token, and some 20 where it lacks one of the attributes.
+ * Reads a key's attributes. Takes a few calls to the HSM token, or about 20 if an attribute is missing.
  * @throws QuorateError as `toPkcs11Error`.
  */
 export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, handle: Handle): Pkcs11KeyInfo {
@@ -178,7 +179,7 @@ export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle,
   };
 }
 
-/** Several attributes in one question; undefined where one of them cannot be read, which says nothing of the others. */
+/** Reads several attributes in one call. Returns undefined if any is unreadable; the others may still be readable. */
 function readTogether(
   module: PKCS11,
   session: Handle,

@@ -17,35 +17,34 @@ import {
   formatPkcs11Version,
 } from './token.ts';
 
-/** What a PKCS#11 library says about itself (CK_INFO). */
+/** A PKCS#11 library's CK_INFO. */
 export interface Pkcs11LibraryInfo {
   readonly manufacturer: string;
   readonly description: string;
   readonly version: string;
-  /** Of the Cryptoki interface, such as `2.40`. */
+  /** The Cryptoki interface version, such as `2.40`. */
   readonly cryptoki: string;
 }
 
 const OS_LOCKING = 0x2;
-/** What a library is told at its start, where it wants more than PKCS#11 has: NSS, the folder of its database. */
+/** The variable with non-standard initialisation parameters for a library, such as NSS's database folder. */
 const PARAMETERS = 'QUORATE_PKCS11_PARAMETERS';
 
 /**
- * A loaded and initialised PKCS#11 library.
+ * A loaded PKCS#11 library, initialised for multi-threaded use.
  *
- * All calls are synchronous: one that hangs in the library hangs this thread, and even the end of the process. Who
- * cannot bear that calls from a worker or a child process.
+ * All calls are synchronous: a call that hangs in the library blocks this thread, and even the process's exit. Callers
+ * that cannot tolerate this must use a worker or a child process.
  *
- * A library has one state for the whole process, however often it is opened: two `Pkcs11Library` of one path (also in
- * two workers) share its logins, and `reinitialise` or `close` in one ends the sessions of the other, whose next call
- * throws `hsm-session-lost`. The library was initialised for calls from several threads.
+ * A library has one state per process. Two `Pkcs11Library` objects for the same path, even in different workers, share
+ * logins, and `reinitialise` or `close` on one closes the other's sessions, whose next call throws `hsm-session-lost`.
  */
 export class Pkcs11Library {
   readonly path: string;
   readonly #pkcs11js: Pkcs11js;
   readonly #module: PKCS11;
   #open = true;
-  /** Whether this object initialised the library; another that only found it so must not finalise it. */
+  /** Whether this object initialised the library. If not, it must not finalise it. */
   #owner: boolean;
 
   /** Use `openPkcs11Library`. */
@@ -68,16 +67,19 @@ export class Pkcs11Library {
   }
 
   /**
-   * Every token that is present, also those not initialised, and the slots that fail, which keep nothing from the
-   * others. What a library sees of tokens that came or went since it was initialised differs: `reinitialise` first to
-   * be sure. A token that vanishes meanwhile is left out.
-   * @throws QuorateError as `toPkcs11Error`, for the list of the slots.
+   * Lists every token that is present, including uninitialised ones, and separately the slots that fail. Libraries
+   * differ in whether they notice tokens added or removed since initialisation: call `reinitialise` first to be sure. A
+   * token that disappears during the call is omitted.
+   * @throws QuorateError as `toPkcs11Error` if the slots cannot be listed.
    */
   slots(): Pkcs11SlotList {
     return this.#look(this.#present());
   }
 
-  /** The tokens of `slots`, where all of them can be seen. @throws QuorateError as `toPkcs11Error`. */
+  /**
+   * Returns the tokens of `slots`, but fails if any slot is unreadable.
+   * @throws QuorateError as `toPkcs11Error`.
+   */
   tokens(): readonly HsmToken[] {
     const { tokens, broken } = this.slots();
     assertNoBrokenSlot(broken);
@@ -85,9 +87,9 @@ export class Pkcs11Library {
   }
 
   /**
-   * The token that is meant, whatever state the others are in; where a slot is named no other is looked at.
-   * @throws QuorateError `hsm-token-missing`, `hsm-token-ambiguous`, or as `toPkcs11Error`, for a slot whose token may have
-   *   been the one.
+   * Finds the selected token, regardless of the others' state. If a slot is specified, no other slot is read.
+   * @throws QuorateError `hsm-token-missing`, `hsm-token-ambiguous`, or as `toPkcs11Error` for an unreadable slot that
+   * may hold the token.
    */
   findToken(choice: HsmTokenSelector): HsmToken {
     const { slot } = choice;
@@ -120,19 +122,25 @@ export class Pkcs11Library {
     return { tokens, broken };
   }
 
-  /** The same token with its flags as they are now. @throws QuorateError as `toPkcs11Error`. */
+  /**
+   * Returns the token with its current flags.
+   * @throws QuorateError as `toPkcs11Error`.
+   */
   refresh(token: HsmToken): HsmToken {
     return readHsmTokenInfo(this.#module, token.handle);
   }
 
-  /** The names of what the token offers, in its order; one without a name here is `CKM 0x80000001`. @throws QuorateError as `toPkcs11Error`. */
+  /**
+   * Lists the token's mechanisms in its order; unknown ones as `CKM 0x80000001`.
+   * @throws QuorateError as `toPkcs11Error`.
+   */
   mechanisms(token: HsmToken): string[] {
     const types = callPkcs11('C_GetMechanismList', () => this.#module.C_GetMechanismList(token.handle));
     return types.map((type) => formatMechanismName(this.#pkcs11js, type));
   }
 
   /**
-   * A session, read-only unless `write`. The caller closes it.
+   * Opens a session, read-only unless `write` is set. The caller closes it.
    * @throws QuorateError `hsm-token-missing`, `hsm-failed`, and as `toPkcs11Error`.
    */
   openSession(token: HsmToken, options: Pkcs11SessionOptions = {}): Pkcs11Session {
@@ -140,19 +148,20 @@ export class Pkcs11Library {
   }
 
   /**
-   * Gives a token a label, the security officer's PIN and the user's PIN. What was on it is lost, and its slot may have
-   * another number afterwards: the token that comes back is the new one.
-   * @param label 1 to 32 bytes of UTF-8, without a blank at its end or a control character.
-   * @throws QuorateError `usage` (label), `pin-wrong` (the SO PIN of a token that had one), `pin-unusable`,
-   *   `hsm-token-ambiguous` (the new one cannot be told from another), and as `toPkcs11Error`.
+   * Erases a token and sets its label, security officer PIN and user PIN. Its slot number may change, so use the
+   * returned token afterwards.
+   * @param label 1 to 32 bytes of UTF-8, without a trailing space or control characters.
+   * @throws QuorateError `usage` (label), `pin-wrong` (the token's existing SO PIN), `pin-unusable`,
+   * `hsm-token-ambiguous` (the new token cannot be distinguished from another), and as `toPkcs11Error`.
    */
   initialiseToken(token: HsmToken, label: string, pins: { readonly so: Secret; readonly user: Secret }): HsmToken {
     return initialiseIn(this, this.#module, token, label, pins);
   }
 
   /**
-   * Finalises the library and initialises it again, so that it sees tokens that came back. All sessions of this process
-   * with this library end, those of other workers too. @throws QuorateError `hsm-library-invalid`.
+   * Finalises and reinitialises the library, so that it sees reconnected tokens. Closes all of this process's sessions
+   * with the library, including those of other workers.
+   * @throws QuorateError `hsm-library-invalid`.
    */
   reinitialise(): void {
     try {
@@ -164,7 +173,7 @@ export class Pkcs11Library {
     this.#owner = initialise(this.#module, this.path);
   }
 
-  /** Ends all sessions and finalises the library, if it was this object that initialised it. Safe to call twice. */
+  /** Closes all sessions and finalises the library, if this object initialised it. Safe to call twice. */
   close(): void {
     if (!this.#open) return;
     this.#open = false;
@@ -172,16 +181,16 @@ export class Pkcs11Library {
     try {
       this.#module.C_Finalize();
     } catch {
-      // Another part of this process did it, or the device is gone: there is nothing left to end.
+      // Another part of this process has finalised it, or the device is gone.
     }
   }
 }
 
 /**
- * Loads a PKCS#11 library and initialises it. Its code runs in this process, with all its rights: the path must be one
- * that the administrator chose. The library stays mapped until the process ends, as libraries are that start threads.
+ * Loads and initialises a PKCS#11 library. Its code runs with this process's privileges, so the path must come from the
+ * administrator. The library stays mapped until the process exits, as is usual for libraries that start threads.
  * @throws QuorateError `hsm-library-invalid` (no such file, not a library for this machine, not PKCS#11, or its
- *   initialisation failed), `program-missing` (pkcs11js).
+ * initialisation failed), `program-missing` (pkcs11js).
  */
 export function openPkcs11Library(path: string): Pkcs11Library {
   const pkcs11js = loadPkcs11js();
@@ -197,7 +206,7 @@ export function openPkcs11Library(path: string): Pkcs11Library {
 function assertNoBrokenSlot([first]: readonly UnreadablePkcs11Slot[]): void {
   if (first === undefined) return;
   throw new QuorateError(first.code, `slot ${first.slot.toString()}: ${first.message}`, {
-    hint: "quorate hsm tokens lists all slots. If this one still fails, see the vendor's log.",
+    hint: "Run quorate hsm tokens to list all slots. If this one still fails, see the vendor's log.",
   });
 }
 
@@ -215,7 +224,7 @@ function initialise(module: PKCS11, path: string): boolean {
   }
 }
 
-/** What dlopen said, by the kind of fault only: its text can quote the file. */
+/** Classifies a dlopen error. Its text is not included, because it can quote the file. */
 function unloadable(path: string, error: unknown): QuorateError {
   const text = error instanceof Error ? error.message : '';
   const hint = 'Use the path of the PKCS#11 library (.so) that came with the HSM.';
@@ -249,7 +258,7 @@ function initialiseIn(
 ): HsmToken {
   const bytes = assertLabel(label);
   const before = library.slots().tokens;
-  // The label is 32 bytes padded with blanks, without an end (PKCS#11 2.40, C_InitToken).
+  // The label is padded with spaces to 32 bytes, without a terminator (PKCS#11 2.40, C_InitToken).
   callPkcs11('C_InitToken', () =>
     module.C_InitToken(token.handle, pins.so.exposeText(), label + ' '.repeat(LABEL_BYTES - bytes)),
   );
@@ -270,13 +279,15 @@ function initialiseIn(
       module.C_CloseSession(session);
     });
   }
-  // SoftHSM 2.6.1 gives the token another slot the next time that it starts: this is the one that others will see.
+  // SoftHSM 2.6.1 moves the token to another slot at its next start. Return the slot that other processes will see.
   const { serial } = library.refresh(made);
   library.reinitialise();
   return library.findToken({ label, ...(serial === '' ? {} : { serial }) });
 }
 
-/** The number of its bytes. A blank at the end would be padding, so that the token would bear another label than was given. */
+/**
+ * Validates a label and returns its length in bytes. A trailing space would be read as padding and change the label.
+ */
 function assertLabel(label: string): number {
   const bytes = new TextEncoder().encode(label).length;
   if (bytes === 0 || bytes > LABEL_BYTES) {
@@ -290,7 +301,7 @@ function assertLabel(label: string): number {
   return bytes;
 }
 
-/** The initialised token: in the slot it was in, or in one that it moved to (SoftHSM gives it a new number). */
+/** Finds the newly initialised token, in its old slot or a new one (SoftHSM renumbers it). */
 function findInitialisedToken(
   library: Pkcs11Library,
   before: readonly HsmToken[],

@@ -2,7 +2,7 @@ import { constants, createPublicKey, type KeyObject, publicEncrypt } from 'node:
 import type { Mechanism } from 'pkcs11js';
 import type { Pkcs11js } from './addon.ts';
 
-/** Hashes of RSA-OAEP, for the label and for MGF1 alike. SoftHSM 2.6.1 does none but SHA-1. */
+/** The RSA-OAEP hashes, used for both the label and MGF1. SoftHSM 2.6.1 supports only SHA-1. */
 export const OAEP_HASHES = ['sha1', 'sha224', 'sha256', 'sha384', 'sha512'] as const;
 export type OaepHash = (typeof OAEP_HASHES)[number];
 
@@ -13,14 +13,14 @@ export const GCM_TAG_BYTES = 16;
 /** CKZ_DATA_SPECIFIED. pkcs11js 2.1.7 has no name for it, and aborts the process when a parameter is missing. */
 const DATA_SPECIFIED = 1;
 
-/** Without a copy: what the caller wipes is what the token was given. */
+/** Wraps bytes without copying, so that the caller's wipe also erases the data passed to the library. */
 export const toBufferView = (bytes: Uint8Array): Buffer =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /**
- * AES-GCM with the parameters of PKCS#11 2.40 errata 1, which have ulIvBits: tokens that want it refuse the older
- * struct. (Libraries older than that refuse this one, and pkcs11js 2.1.7 has no other: they take an RSA key.) `iv` is passed
- * as it is, not copied: a token that chooses the IV itself writes it there.
+ * Builds the AES-GCM parameters of PKCS#11 2.40 errata 1, which include ulIvBits; tokens that require it reject the
+ * older struct. Older libraries reject this one, and pkcs11js 2.1.7 has no other, so they need an RSA key. `iv` is not
+ * copied, because a token that generates the IV writes it there.
  */
 export function buildAesGcmMechanism(
   { CKM_AES_GCM, CK_PARAMS_AES_GCM_v240 }: Pkcs11js,
@@ -39,7 +39,7 @@ export function buildAesGcmMechanism(
   };
 }
 
-/** RSA-OAEP (PKCS #1 2.2) with an empty label. */
+/** Builds the parameters for RSA-OAEP (PKCS #1 2.2) with an empty label. */
 export function buildRsaOaepMechanism(pkcs11js: Pkcs11js, hash: OaepHash): Mechanism {
   const suffix = hash.slice(3);
   const constants = pkcs11js as unknown as Readonly<Record<string, number>>;
@@ -56,7 +56,7 @@ export function buildRsaOaepMechanism(pkcs11js: Pkcs11js, hash: OaepHash): Mecha
 
 let names: ReadonlyMap<number, string> | undefined;
 
-/** `CKM_AES_GCM` for 0x1087; `CKM 0x80000001` for what has no name here. */
+/** Returns a mechanism's name: `CKM_AES_GCM` for 0x1087, or `CKM 0x80000001` for an unknown one. */
 export function formatMechanismName(pkcs11js: Pkcs11js, type: number): string {
   names ??= new Map(
     Object.entries(pkcs11js)
@@ -68,13 +68,13 @@ export function formatMechanismName(pkcs11js: Pkcs11js, type: number): string {
 
 const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
 
-/** The public half of an RSA pair, which is no secret. Both numbers are big-endian. */
+/** Creates an RSA public key from its big-endian modulus and exponent. */
 export function createRsaPublicKey(modulus: Uint8Array, exponent: Uint8Array): KeyObject {
   return createPublicKey({ format: 'jwk', key: { kty: 'RSA', n: base64url(modulus), e: base64url(exponent) } });
 }
 
 /**
- * RSA-OAEP here and not on the token: smart cards and others only decrypt, and leave this to whoever has the public key.
+ * Encrypts with RSA-OAEP in software, because smart cards and some other tokens only decrypt.
  * @param plaintext at most the modulus's bytes - 2 * hash - 2.
  */
 export function encryptOaep(key: KeyObject, plaintext: Uint8Array, hash: OaepHash): Uint8Array {

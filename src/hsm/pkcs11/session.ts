@@ -18,7 +18,7 @@ import {
 import { encryptOaep, type OaepHash, buildRsaOaepMechanism, createRsaPublicKey, toBufferView } from './mechanisms.ts';
 
 export interface Pkcs11SessionOptions {
-  /** A session that may make and destroy objects. */
+  /** Whether the session may create and destroy objects. */
   readonly write?: boolean;
 }
 
@@ -28,8 +28,8 @@ const READ_WRITE = 0x2;
 const USER = 1;
 
 /**
- * A session with a token, opened by `Pkcs11Library.openSession` and closed by its opener. One operation at a time.
- * Every method throws QuorateError as `toPkcs11Error` describes, so `hsm-session-lost` when the session has ended.
+ * A session with a token, opened by `Pkcs11Library.openSession`. The caller closes it. Runs one operation at a time.
+ * Every method throws QuorateError as `toPkcs11Error` describes, including `hsm-session-lost` if the session is gone.
  */
 export class Pkcs11Session {
   readonly #pkcs11js: Pkcs11js;
@@ -62,7 +62,7 @@ export class Pkcs11Session {
       try {
         return open(SERIAL);
       } catch (error) {
-        // AWS CloudHSM (client 5) has no sessions that only read.
+        // AWS CloudHSM (client 5) has no read-only sessions.
         if (!isQuorateError(error, 'hsm-failed')) throw error;
         return open(SERIAL | READ_WRITE);
       }
@@ -75,10 +75,10 @@ export class Pkcs11Session {
   }
 
   /**
-   * Logs the user in, once and for all sessions of this process with the token; nothing is tried twice. Where somebody
-   * in this process is logged in already, the token does not look at the PIN and this returns 'already'.
+   * Logs the user in for all of this process's sessions with the token, without retrying. If the process is already
+   * logged in, the token does not check the PIN and this returns 'already'.
    *
-   * The PIN becomes a JavaScript string here, as pkcs11js takes nothing else; that copy cannot be wiped.
+   * The PIN is converted to a string, because pkcs11js accepts nothing else; that copy cannot be wiped.
    * @throws QuorateError `pin-wrong`, `pin-locked`, `pin-unusable`, `pin-unclear`: do not try the same PIN again.
    */
   login(pin: Secret): 'now' | 'already' {
@@ -92,19 +92,19 @@ export class Pkcs11Session {
     }
   }
 
-  /** Keys in the token's order. Secret and private ones show only after a login. */
+  /** Returns the matching keys in the token's order. Secret and private keys are visible only after login. */
   findKeys(query: Pkcs11KeyQuery = {}): Pkcs11KeyInfo[] {
     return findKeys(this.#pkcs11js, this.#module, this.#handle, query).map((key) =>
       describeKey(this.#pkcs11js, this.#module, this.#handle, key),
     );
   }
 
-  /** The handles of what `findKeys` would read whole: for tokens that hold many keys. */
+  /** Like `findKeys`, but returns only the handles, for tokens that hold many keys. */
   findHandles(query: Pkcs11KeyQuery = {}): Handle[] {
     return findKeys(this.#pkcs11js, this.#module, this.#handle, query);
   }
 
-  /** How many objects of any kind this session sees; before a login only the public ones. */
+  /** Counts the objects of any kind that this session sees. Before login, only public objects are visible. */
   countObjects(): number {
     return findPkcs11Objects(this.#module, this.#handle, []).length;
   }
@@ -114,8 +114,8 @@ export class Pkcs11Session {
   }
 
   /**
-   * Asks for the value of a secret key (CKA_VALUE) or the private exponent of an RSA key: what must never be had.
-   * A value that is handed out is wiped at once; only that it was is told.
+   * Tries to read a secret key's value (CKA_VALUE) or an RSA key's private exponent, which must never succeed. Any
+   * value returned by the token is wiped at once.
    */
   tryToReadValue(key: Pick<Pkcs11KeyInfo, 'handle' | 'class'>): UnreadableAttributeReason | 'readable' {
     const { CKA_VALUE, CKA_PRIVATE_EXPONENT } = this.#pkcs11js;
@@ -126,12 +126,12 @@ export class Pkcs11Session {
     return value.length === 0 ? 'absent' : 'readable';
   }
 
-  /** The modulus of an RSA key, big-endian; undefined for other keys. Equal on both keys of a pair. */
+  /** Returns an RSA key's big-endian modulus, which both keys of a pair share. Undefined for other keys. */
   modulus(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
     return this.#number(key, this.#pkcs11js.CKA_MODULUS);
   }
 
-  /** The public exponent of an RSA key, big-endian; undefined for other keys, and for private ones that do not tell. */
+  /** Returns an RSA key's big-endian public exponent. Undefined for other keys, and for private keys that hide it. */
   publicExponent(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
     return this.#number(key, this.#pkcs11js.CKA_PUBLIC_EXPONENT);
   }
@@ -142,19 +142,23 @@ export class Pkcs11Session {
   }
 
   /**
-   * An AES key that stays on the token (sensitive, never extractable, private) and can encrypt and decrypt, nothing
-   * else. Needs a session with `write` and a login. It does not look whether the label or id is taken.
+   * Generates an AES key that is sensitive, never extractable and private, and can only encrypt and decrypt. Requires a
+   * logged-in session with `write`. Does not check whether the label or ID is taken.
    */
   generateAes(key: HsmKeySpec): Pkcs11KeyInfo {
     return this.describeKey({ handle: generateAes(this.#pkcs11js, this.#module, this.#handle, key) });
   }
 
-  /** An RSA pair on the token: the public key only encrypts, the private one (as `generateAes`) only decrypts. */
+  /**
+   * Generates an RSA pair. The public key only encrypts; the private key, protected as in `generateAes`, only decrypts.
+   */
   generateRsa(key: HsmKeySpec): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
     return this.#pair(generateRsa(this.#pkcs11js, this.#module, this.#handle, key));
   }
 
-  /** A pair on the curve P-256: the private key (as `generateAes`) only signs, or only agrees on secrets (ECDH). */
+  /**
+   * Generates a P-256 pair. The private key, protected as in `generateAes`, either only signs or only derives (ECDH).
+   */
   generateP256(
     key: Omit<HsmKeySpec, 'bits'>,
     use: 'sign' | 'derive',
@@ -166,19 +170,24 @@ export class Pkcs11Session {
     return { public: this.describeKey({ handle: publicKey }), private: this.describeKey({ handle: privateKey }) };
   }
 
-  /** The point of a public key on P-256, 65 bytes uncompressed; undefined for other keys. */
+  /** Returns a P-256 public key's point, 65 bytes uncompressed. Undefined for other keys. */
   pointP256(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
     return readP256Point(this.#pkcs11js, this.#module, this.#handle, key.handle);
   }
 
-  /** ECDSA with a private key on P-256. @param digest SHA-256, 32 bytes. @returns r and s, 64 bytes. */
+  /**
+   * Signs with ECDSA on P-256.
+   * @param digest SHA-256, 32 bytes.
+   * @returns r and s, 64 bytes.
+   */
   signP256(key: Pick<Pkcs11KeyInfo, 'handle'>, digest: Uint8Array): Uint8Array {
     return signP256(this.#pkcs11js, this.#module, this.#handle, key.handle, digest);
   }
 
   /**
-   * ECDH with a private key on P-256. @param point of the other side, 65 bytes uncompressed.
-   * @returns the x-coordinate of what both have in common, 32 bytes, which the caller wipes.
+   * Performs ECDH on P-256.
+   * @param point the other party's point, 65 bytes uncompressed.
+   * @returns the shared point's x-coordinate, 32 bytes, which the caller wipes.
    */
   deriveP256(key: Pick<Pkcs11KeyInfo, 'handle'>, point: Uint8Array): Uint8Array {
     return deriveP256SharedSecret(this.#pkcs11js, this.#module, this.#handle, key.handle, point);
@@ -191,25 +200,28 @@ export class Pkcs11Session {
   }
 
   /**
-   * AES-GCM with a fresh random IV of 96 bits, or the one that the token makes itself, as some do in FIPS mode: use the IV
-   * that is returned. @param plaintext 1 byte or more; the caller's to wipe.
-   * @throws QuorateError also `hsm-failed` when what came back is not as long as AES-GCM makes it.
+   * Encrypts with AES-GCM and a fresh random 96-bit IV. Some tokens generate their own IV in FIPS mode, so use the
+   * returned one.
+   * @param plaintext at least 1 byte; the caller wipes it.
+   * @throws QuorateError also `hsm-failed` if the result has the wrong length.
    */
   encryptGcm(key: Pick<Pkcs11KeyInfo, 'handle'>, plaintext: Uint8Array, aad: Uint8Array = NO_BYTES): GcmCiphertext {
     return this.#gcm.encrypt(key.handle, plaintext, aad);
   }
 
   /**
-   * Undoes `encryptGcm`; the caller wipes the result.
-   * @throws QuorateError `hsm-decryption-failed` when text, IV, additional data or key are not those of the encryption.
+   * Reverses `encryptGcm`. The caller wipes the result.
+   * @throws QuorateError `hsm-decryption-failed` if the ciphertext, IV, additional data or key differ from those of the
+   * encryption.
    */
   decryptGcm(key: Pick<Pkcs11KeyInfo, 'handle'>, text: GcmCiphertext, aad: Uint8Array = NO_BYTES): Uint8Array {
     return this.#gcm.decrypt(key.handle, text, aad);
   }
 
   /**
-   * RSA-OAEP with a public key of the token, or what a private one tells of it. Not by the token, unless told so: many only decrypt.
-   * @param plaintext 1 byte or more, at most the modulus's bytes - 2 * hash - 2.
+   * Encrypts with RSA-OAEP, using a public key or a private key's public attributes. Runs in software unless `onToken`
+   * is set, because many tokens only decrypt.
+   * @param plaintext at least 1 byte, at most the modulus's bytes - 2 * hash - 2.
    */
   encryptOaep(key: Pkcs11KeyInfo, plaintext: Uint8Array, hash: OaepHash, { onToken = false } = {}): Uint8Array {
     if (onToken)
@@ -220,14 +232,17 @@ export class Pkcs11Session {
     return encryptOaep(createRsaPublicKey(modulus, this.publicExponent(key) ?? RSA_PUBLIC_EXPONENT), plaintext, hash);
   }
 
-  /** Undoes `encryptOaep` with the private key; the caller wipes the result. @throws as `decryptGcm`. */
+  /**
+   * Reverses `encryptOaep` with the private key. The caller wipes the result.
+   * @throws as `decryptGcm`.
+   */
   decryptOaep(key: Pkcs11KeyInfo, ciphertext: Uint8Array, hash: OaepHash): Uint8Array {
     return this.#decrypt(buildRsaOaepMechanism(this.#pkcs11js, hash), key.handle, ciphertext, ciphertext.length);
   }
 
   /**
-   * Begins an operation. On some tokens one that failed stays active, against PKCS#11, and only the end of its session
-   * ends it. The new one is opened before that, as the login ends with the last session.
+   * Begins an operation. On some tokens a failed operation stays active, contrary to PKCS#11, until its session is
+   * closed. The replacement session is opened first, because closing the last session logs the user out.
    */
   #begin(call: 'C_EncryptInit' | 'C_DecryptInit', mechanism: Mechanism, key: Handle): void {
     try {
@@ -265,7 +280,7 @@ export class Pkcs11Session {
     }
   }
 
-  /** Closes the session; another's close, or a token that is gone, has done the same. Safe to call twice. */
+  /** Closes the session, ignoring errors if it or its token is already gone. Safe to call twice. */
   close(): void {
     const session = this.#session;
     this.#session = undefined;
@@ -273,7 +288,7 @@ export class Pkcs11Session {
     try {
       this.#module.C_CloseSession(session);
     } catch {
-      // The library or the token has forgotten it already.
+      // The library or the token has already dropped the session.
     }
   }
 }

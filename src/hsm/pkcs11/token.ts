@@ -7,10 +7,10 @@ const TOKEN_FLAGS = {
   writeProtected: 0x2,
   loginRequired: 0x4,
   userPinSet: 0x8,
-  /** The PIN can be typed at the device; many of these take one from the program as well. */
+  /** The PIN can be entered on the device. Many such devices also accept one from the program. */
   protectedPath: 0x100,
   initialised: 0x400,
-  /** At least one wrong PIN since the last right one. */
+  /** At least one wrong PIN was entered since the last correct one. */
   userPinCountLow: 0x1_0000,
   /** One more wrong PIN locks it. */
   userPinFinalTry: 0x2_0000,
@@ -25,7 +25,7 @@ const TOKEN_FLAGS = {
 
 type TokenFlag = keyof typeof TOKEN_FLAGS;
 
-/** What a token says about itself, asked at each call. Text is as the token gives it, without the padding. */
+/** A token's CK_TOKEN_INFO, read afresh on each call. Text fields are unchanged except for their padding. */
 interface TokenInfo {
   /** The slot's number (CK_SLOT_ID, up to 64 bits), which some libraries change when a token is initialised or moved. */
   readonly slot: bigint;
@@ -41,51 +41,54 @@ interface TokenInfo {
   readonly maxPinLength: number;
 }
 
-/** A slot with the token in it. Holds no session; `handle` is only for the library that it came from. */
+/** A token and its slot. Holds no session; `handle` is valid only for the library that it came from. */
 export interface HsmToken extends TokenInfo {
   readonly handle: Handle;
 }
 
-/** Which token is meant. Several of these must all fit; none at all fits the only initialised token. */
+/** Selects a token. Every given field must match; an empty selector matches the only initialised token. */
 export interface HsmTokenSelector {
   readonly label?: string;
   readonly slot?: bigint;
   readonly serial?: string;
 }
 
-/** A CK_ULONG as pkcs11js hands it out: 4 or 8 bytes in the machine's order, which is little-endian where Node runs. */
+/** Decodes a CK_ULONG from pkcs11js: 4 or 8 bytes in native order, which is little-endian where Node runs. */
 export function decodeUlong(handle: Uint8Array): bigint {
   let value = 0n;
   for (const byte of handle.toReversed()) value = (value << 8n) | BigInt(byte);
   return value;
 }
 
-/** A slot's number as people write it, `123` or `0x7b`; undefined when it is neither. */
+/** Parses a slot number, `123` or `0x7b`. Returns undefined for other text. */
 export function parseSlot(text: string): bigint | undefined {
   return /^(?:0x[0-9a-f]{1,16}|\d{1,20})$/i.test(text) ? BigInt(text) : undefined;
 }
 
-/** Texts of PKCS#11 are padded. */
+/** Removes the padding of a PKCS#11 string. */
 export const trimPkcs11Padding = (text: string): string => text.replace(/[\0 ]+$/, '');
-/** CK_VERSION. */
+/** Formats a CK_VERSION. */
 export const formatPkcs11Version = ({ major, minor }: { readonly major: number; readonly minor: number }): string =>
   `${major}.${minor}`;
 
-/** Whether a number is one: CK_UNAVAILABLE_INFORMATION has all bits set. */
+/** Reports whether a value is known. CK_UNAVAILABLE_INFORMATION has all bits set. */
 const isAvailable = (number: number): boolean => number < 2 ** 32 - 1;
 
-/** Reads CK_TOKEN_INFO of one slot. @throws as `toPkcs11Error`, `hsm-token-missing` when there is none in it. */
+/**
+ * Reads a slot's CK_TOKEN_INFO.
+ * @throws as `toPkcs11Error`; `hsm-token-missing` if the slot is empty.
+ */
 export function readHsmTokenInfo(module: PKCS11, handle: Handle): HsmToken {
   const info = callPkcs11('C_GetTokenInfo', () => module.C_GetTokenInfo(handle));
   const told = Object.fromEntries(
     Object.entries(TOKEN_FLAGS).map(([name, bit]) => [name, (info.flags & bit) !== 0]),
   ) as Record<TokenFlag, boolean>;
-  // Who has a PIN for its user was initialised, whether or not the token says so.
+  // A token with a user PIN is initialised, whether or not it sets that flag.
   const flags = { ...told, initialised: told.initialised || told.userPinSet };
   return {
     handle,
     slot: decodeUlong(handle),
-    // What an uninitialised token has for a label means nothing.
+    // The label of an uninitialised token is meaningless.
     label: flags.initialised ? trimPkcs11Padding(info.label) : '',
     manufacturer: trimPkcs11Padding(info.manufacturerID),
     model: trimPkcs11Padding(info.model),
@@ -98,7 +101,7 @@ export function readHsmTokenInfo(module: PKCS11, handle: Handle): HsmToken {
   };
 }
 
-/** `label "seal", slot 3`, for messages. */
+/** Formats a selector for messages: `label "seal", slot 3`. */
 function describeChoice({ label, slot, serial }: HsmTokenSelector): string {
   const parts = [
     ...(label === undefined ? [] : [`label "${label}"`]),
@@ -109,8 +112,8 @@ function describeChoice({ label, slot, serial }: HsmTokenSelector): string {
 }
 
 /**
- * The one token of `tokens` that is meant.
- * @throws QuorateError `hsm-token-missing` when none fits, `hsm-token-ambiguous` when several do.
+ * Returns the only token that matches the selector.
+ * @throws QuorateError `hsm-token-missing` if none matches, `hsm-token-ambiguous` if several do.
  */
 export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSelector): HsmToken {
   const { label, slot, serial } = choice;
@@ -137,7 +140,7 @@ export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSele
   return token;
 }
 
-/** What there is in place of the token that is meant. */
+/** Builds the hint for a missing token, from the tokens that are present. */
 function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: HsmTokenSelector): string {
   if (slot !== undefined) {
     return 'Run quorate hsm tokens to list the slots. Slot numbers can change, unlike labels and serial numbers.';
@@ -152,16 +155,16 @@ function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: H
     : `An HSM token with the serial number ${successor.serial} has this label: if it is the replacement, use that serial number.`;
 }
 
-/** A slot whose token does not say what it is. */
+/** A slot whose token information cannot be read. */
 export interface UnreadablePkcs11Slot {
   readonly slot: bigint;
-  /** As `toPkcs11Error`. */
+  /** The code from `toPkcs11Error`. */
   readonly code: ErrorCode;
-  /** Without the slot. */
+  /** The error message, without the slot number. */
   readonly message: string;
 }
 
-/** What is in the slots of a library. */
+/** The contents of a library's slots. */
 export interface Pkcs11SlotList {
   readonly tokens: readonly HsmToken[];
   readonly broken: readonly UnreadablePkcs11Slot[];
