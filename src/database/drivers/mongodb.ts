@@ -77,10 +77,7 @@ type Tls = NonNullable<Awaited<ReturnType<typeof buildDatabaseTlsOptions>>>;
  * Selects the TLS options that the driver accepts: it rejects unknown ones. Node's default minimum is already TLS 1.2.
  */
 function accepted({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoClientOptions {
-  return {
-    ...(ca === undefined ? {} : { ca: String(ca) }),
-    ...omitUndefined({ rejectUnauthorized, checkServerIdentity }),
-  };
+  return omitUndefined({ ca, rejectUnauthorized, checkServerIdentity });
 }
 
 const codeOf = (error: unknown): number | string | undefined =>

@@ -1,5 +1,5 @@
 // Servers: none
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type {
   DatabaseSession,
   DatabaseAddress,
@@ -60,6 +60,15 @@ describe.skipIf(mongod === undefined)('MongoDB', () => {
     expect(await codeOf(session.query('{"ping":1}'))).toBe('database-timeout');
     expect(await codeOf(session.query('{"ping":1}'))).toBe('database-unreachable');
     await session.close();
+  });
+
+  it("trusts the system's CAs when no CA file is given", async () => {
+    const { caFile, ...withoutCaFile } = target();
+    vi.stubEnv('SSL_CERT_FILE', caFile);
+    onTestFinished(() => {
+      vi.unstubAllEnvs();
+    });
+    expect(await works(withoutCaFile)).toBe(true);
   });
 
   it('checks the certificate as far as it was told to', async () => {
