@@ -38,7 +38,8 @@ const oldest = (time: string) =>
   v.optional(v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m')), time);
 const listName = v.pipe(
   v.string(),
-  v.regex(/^(?!(?:countries|trial)$)[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+  v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+  v.notValues(['countries', 'trial'], 'the blocklist names countries and trial are reserved'),
 );
 const codes = v.optional(
   v.pipe(

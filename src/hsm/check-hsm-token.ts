@@ -141,8 +141,10 @@ async function checkPinSource(
       ),
     ];
   }
-  if ((file.mode & 0o007) !== 0)
-    return [errorFinding(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
+  // The plugin refuses a PIN file that the group can access, too.
+  if ((file.mode & 0o077) !== 0) {
+    return [errorFinding(PIN_CHECK, `${source.path} is accessible to other users`, `chmod 600 ${source.path}`)];
+  }
   if (user !== undefined && !hasFilePermission('read', file, user)) {
     return [errorFinding(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
   }

@@ -19,3 +19,14 @@ it('takes a server name as long as DNS allows', async () => {
   expect((await loadWithServerName(longest)).clusters['prod']?.peers[0]?.['server-name']).toBe(longest);
   expect(await codeOf(loadWithServerName(`a${longest}`))).toBe('document-invalid');
 });
+
+it.each(['countries', 'trial'])('says that the blocklist name %s is reserved', async (name) => {
+  const file = join(await temporaryFolder(), 'quorate.yaml');
+  const clusters = { prod: { peers: [{ name: 'a', address: 'https://127.0.0.1:8200' }] } };
+  await writeFile(file, renderYaml({ clusters, edge: { prod: { refuse: { lists: { [name]: { file: 'a.txt' } } } } } }));
+  await expect(loadConfig(file)).rejects.toMatchObject({
+    faults: expect.arrayContaining([
+      expect.objectContaining({ message: expect.stringContaining('reserved') as string }),
+    ]) as unknown,
+  });
+});

@@ -80,7 +80,10 @@ function misspelt(text: Uint8Array, length: number, single: boolean): readonly [
     if (text[43] === 0x3d)
       return single ? ['character 43 of 44 is not valid base64 in that position', ALIKE] : withoutX();
   }
-  return [`the input has ${length} characters, but a share has 66 in hexadecimal or 44 in base64`, COUNT];
+  return [
+    `the input has ${length} characters, but a share has ${single ? '64' : '66'} in hexadecimal or 44 in base64`,
+    COUNT,
+  ];
 }
 
 function withoutX(): readonly [string, string] {

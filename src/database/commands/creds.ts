@@ -35,7 +35,7 @@ const options = {
   'github-output': { description: 'with --format github: set step outputs instead of environment variables' },
   'idempotency-key': {
     value: 'KEY',
-    description: 'return the same credential to a retried job while it is valid',
+    description: 'a retried job gets the same credential, until the credential expires',
   },
   'receipt': { value: 'FILE', description: 'write the role, lease, user name and expiry as JSON to this new file' },
   ...clusterOptions,

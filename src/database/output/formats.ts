@@ -78,7 +78,8 @@ function dotenvQuote(value: string): string {
 /** Validates a value for a GitLab dotenv report, which has no quoting, trims whitespace, and allows only one line. */
 function gitlabValue(value: string): string {
   if (/[\r\n]/.test(value)) throw unrepresentableValueError("GitLab's dotenv report", 'a newline');
-  if (value.trim() !== value) throw unrepresentableValueError("GitLab's dotenv report", 'trailing whitespace');
+  if (value.trim() !== value)
+    throw unrepresentableValueError("GitLab's dotenv report", 'leading or trailing whitespace');
   if (/^(["'])[\s\S]*\1$/.test(value))
     throw unrepresentableValueError("GitLab's dotenv report", 'a value enclosed in quotes');
   return value;

@@ -75,7 +75,11 @@ export const command = defineCommand({
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
-      throw new QuorateError('usage', 'no MPC node specified: use --node NAME', {
+      const problem =
+        values.node === undefined
+          ? 'no MPC node specified: use --node NAME'
+          : 'the wallet has no MPC node with that name';
+      throw new QuorateError('usage', problem, {
         hint: `Nodes of this wallet: ${names}.`,
       });
     }

@@ -43,7 +43,7 @@ export async function applyResourceChanges(
     if (resource.kind === 'mount' && (await diffResource(session, resource, signal)).state === 'same') continue;
     const more = also?.(resource);
     if (state === 'same' && more?.again !== true) continue;
-    await writeOnce(session, resource.path, { ...resource.data, ...more?.data, ...checkAndSet(change) }, signal);
+    await writeOnce(session, resource, { ...resource.data, ...more?.data, ...checkAndSet(change) }, signal);
     const isOld = (now: ResourceChange): boolean => now.state !== 'same' && sameChange(now, change);
     const after = await waitUntilChangeVisible(resource.path, () => diffResource(session, resource, signal), isOld, {
       signal,
@@ -74,8 +74,8 @@ const sameChange = (one: ResourceChange, other: ResourceChange): boolean =>
 const CONCURRENT_CHANGE_HINT =
   'Another client changed the resource in the meantime. Run the setup again to see the differences.';
 
-function chooseWriteHint(path: string): string | undefined {
-  if (path.includes('/config/')) {
+function chooseWriteHint({ path, kind }: VaultResource): string | undefined {
+  if (kind === 'connection') {
     return 'Check that the server can reach the database with the address, TLS mode and password in the setup file. If the database uses a private CA, set ca-on-server (PostgreSQL) or ca (other databases) to its certificate.';
   }
   return path.startsWith('auth/') && path.endsWith('/config')
@@ -84,7 +84,13 @@ function chooseWriteHint(path: string): string | undefined {
 }
 
 /** Writes a resource, retrying while a new KV mount briefly returns 400 (OpenBao 2.7.2). */
-async function writeOnce(session: PeerSession, path: string, data: unknown, signal: AbortSignal): Promise<void> {
+async function writeOnce(
+  session: PeerSession,
+  resource: VaultResource,
+  data: unknown,
+  signal: AbortSignal,
+): Promise<void> {
+  const { path } = resource;
   for (let attempt = 1; ; attempt += 1) {
     const reply = await session.request('POST', path, data, { signal });
     if (reply.status < 300) return;
@@ -98,7 +104,7 @@ async function writeOnce(session: PeerSession, path: string, data: unknown, sign
       session.peer.name,
       `POST ${path}`,
       reply,
-      raced ? CONCURRENT_CHANGE_HINT : chooseWriteHint(path),
+      raced ? CONCURRENT_CHANGE_HINT : chooseWriteHint(resource),
     );
   }
 }

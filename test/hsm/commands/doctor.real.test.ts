@@ -100,6 +100,14 @@ it('does not say that the other tokens open the server where a wrong PIN kept it
   ]);
 });
 
+it('does not pass a PIN file that its group can read', async () => {
+  await writeFile(join(folder, 'group.pin'), '1234\n');
+  await chmod(join(folder, 'group.pin'), 0o640);
+  const [status, problems] = await doctor('one.hcl', (text) => text.replace('user.pin', 'group.pin'));
+  expect(status).toBe(5);
+  expect(problems).toContainEqual(expect.stringMatching(/^PIN: .*group\.pin is accessible to other users/));
+});
+
 it('takes the credentials of the server from a folder, however it is written', async () => {
   await mkdir(join(folder, 'credentials'), { mode: 0o700, recursive: true });
   await writeFile(join(folder, 'credentials', 'hsm-pin'), '1234', { mode: 0o440 });

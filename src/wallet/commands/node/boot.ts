@@ -79,11 +79,13 @@ export const command = defineCommand({
     if (exec === (values.output !== undefined)) {
       throw new QuorateError(
         'usage',
-        'no destination for the shares: specify either --exec -- COMMAND or --output FILE',
+        'specify exactly one destination for the shares: --exec -- COMMAND or --output FILE',
       );
     }
     const [file = '', ...args] = program;
-    if (exec !== program.length > 0) throw new QuorateError('usage', '--exec requires a program after --');
+    if (exec && program.length === 0) throw new QuorateError('usage', '--exec requires a program after --');
+    if (!exec && program.length > 0)
+      throw new QuorateError('usage', 'a program after -- requires --exec instead of --output');
     const found = exec
       ? { program: findNodeProgram(file, context.env['PATH'] ?? ''), folder: findWritableTmpfs(context.env) }
       : undefined;

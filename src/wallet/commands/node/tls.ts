@@ -61,7 +61,12 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     const { root, check, output } = values;
     if (root === true ? check === true || output !== undefined : check !== true && output === undefined) {
-      throw new QuorateError('usage', 'no action specified: use --root, --output DIR or --check');
+      throw new QuorateError(
+        'usage',
+        root === true
+          ? '--root cannot be combined with --output or --check'
+          : 'no action specified: use --root, --output DIR or --check',
+      );
     }
     if (check === true && output === STANDARD_OUTPUT)
       throw new QuorateError('usage', 'with --check, --output must be a folder');

@@ -138,6 +138,8 @@ describe('shares setup', () => {
     const { body } = await asRoot('south', 'GET', 'auth/approle/role/treasury-south/role-id');
     const unit = await run(['deploy', 'systemd', 'treasury', '--node', 'south', '--', '/bin/true']);
     expect(unit.stdout).toContain(`role-id=${String(at(body, 'data', 'role_id'))},`);
+    const unknown = await run(['deploy', 'systemd', 'treasury', '--node', 'nowhere', '--', '/bin/true']);
+    expect(unknown.stderr).toContain('the wallet has no MPC node with that name');
     await write();
     expect((await setup('--yes')).status).toBe(0);
   });
