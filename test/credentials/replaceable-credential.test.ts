@@ -66,7 +66,7 @@ function createSlot(
   return { slot, clock, counts, warnings, create, run };
 }
 
-const ENDED = 'the credential for app has expired or was revoked; the program continues without it';
+const ENDED = 'the credential for app has expired or was revoked; the program continues without a valid credential';
 
 describe('a slot', () => {
   it('revokes each of many credentials once, and keeps a bounded report', async () => {

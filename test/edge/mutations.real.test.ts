@@ -197,7 +197,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const { status, stdout } = await run(edge.config, [], { BAO_TOKEN: live().rootToken });
     const [, untested = ''] = stdout.replaceAll(/\s+/g, ' ').split('Not tested:');
     expect([status, stdout.split('\n').filter((line) => line.length > 80)]).toEqual([0, []]);
-    expect(untested).toContain("requests through HAProxy's mTLS clients frontend");
+    expect(untested).toContain("requests through HAProxy's mTLS frontend");
     expect(untested).toMatch(/No problem found in the edge proxy of prod: \d+ passed, 0 failed, 10 untested\. $/);
   });
 

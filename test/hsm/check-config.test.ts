@@ -255,7 +255,7 @@ describe('the check of a configuration', () => {
       `seal "pkcs11" {\n lib = "/x.so"\n slot = "0"\n key_label = "k"\n ${more}\n}`;
     expect(faults(seal('mechanism = "0x1085"\n hmac_key_label = "h"'), 'vault', {})).toEqual([]);
     expect(faults(seal('mechanism = "0x1085"'), 'vault', {})).toEqual([
-      'fault: hmac_key_label is missing: CKM_AES_CBC_PAD needs a second key, for an HMAC (bao.hcl:1)',
+      'fault: hmac_key_label is missing: the mechanism CKM_AES_CBC_PAD also needs an HMAC key (bao.hcl:1)',
     ]);
     expect(faults(seal('mechanism = "0x1"'), 'vault', {})).toEqual([]);
     expect(faults(seal('mechanism = "0x1234"'), 'vault', {})).toEqual([

@@ -23,7 +23,7 @@ it('rehearses a seal of 2 of 3 HSMs that break and are replaced, and leaves noth
   expect(await readFile(String(rehearsal['roster']), 'utf8')).toContain('seal: recovery');
   const log = await readFile(join(directory, 'peer-1/server.log'), 'utf8');
   expect(log).toContain('degraded: encrypted with 2 of 3 tokens (hsm-c/seal:');
-  expect(ended.stderr).toMatch(/hsm-c, which is permanently lost[^]*one HSM token is not enough[^]*hsm-b is back/);
+  expect(ended.stderr).toMatch(/permanently lost HSM token hsm-c[^]*one HSM token is not enough[^]*hsm-b is back/);
   expect(await readFile(join(directory, 'peer-1/server.hcl'), 'utf8')).toMatch(/token3_token_label = "hsm-d"/);
   // A plugin sees within a second that its server is gone.
   await waitUntil('nothing runs any more', () => processesNaming(directory).length === 0);

@@ -60,7 +60,7 @@ describe('seeded breaches', () => {
       expect(steps.map(({ text }) => text).join(', ')).toContain(seed.by);
       expect(steps.every(({ policy, text }) => policy !== undefined || text.startsWith('obtains policy'))).toBe(true);
     }
-    expect(breach?.mend).toContain(seed.isNobody === true ? 'to specific subjects' : 'from policy');
+    expect(breach?.mend).toContain(seed.isNobody === true ? 'restrict who can log in through' : 'from policy');
   });
 
   it.each(Array.from({ length: 40 }, (_, index) => index))('of mixed kinds, %i', (index) => {

@@ -70,7 +70,7 @@ export const REMOVALS: readonly Seed[] = [
       ['identity/entity-alias/id/*', 'delete'],
     ] as const
   ).map(([path, capability]) =>
-    reading(`a new entity by ${path}`, 'detaches the next login', (at, who) => {
+    reading(`a new entity by ${path}`, 'makes the next login use a new entity', (at, who) => {
       fence(at, who);
       give(at, who, rule(path, capability));
     }),

@@ -258,7 +258,7 @@ describe('engines in a setup file', () => {
     [
       'a root that is nowhere',
       { name: 'x', certificates: [{ ...own, authority: { name: 'x' } }] },
-      'set either request and certificate',
+      "set either both 'request' and 'certificate'",
     ],
     [
       'every domain',

@@ -185,7 +185,7 @@ describe('quorate unseal at a terminal', () => {
     expect((await terminal.exit).code).toBe(130);
     const { lines } = await lastRecord(folder);
     expect(lines.find((line) => line.event === 'exception')).toMatchObject({
-      decision: 'a confirmation was typed to submit the share to the peers anyway',
+      decision: 'submitted to the peers despite the roster, after a typed confirmation',
     });
     expectNothingOf(terminal, share(0));
   });

@@ -197,7 +197,7 @@ describe('a harmed folder', () => {
     const path = join(folder, 'record.jsonl');
     writeFileSync(path, readFileSync(path, 'utf8').replace('Zoë', 'Zoe'));
     const dana = (await verify(folder)).findings.find(({ message }) => message.startsWith('Dana Example'));
-    expect(dana?.message).toContain("the key is the participant's");
+    expect(dana?.message).toContain("it was made with this participant's key");
   });
 
   test('files that came later, and a report that was changed, are pointed out', async () => {

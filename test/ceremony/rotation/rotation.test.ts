@@ -135,7 +135,7 @@ describe('a rotation', () => {
     await ceremony.resume();
     const events = await expectDone(ceremony);
     expect(events.flatMap((one) => (one.event === 'check' && one.code === 'cold' ? [one.finding] : []))).toEqual([
-      'all peers were down, and those that are back were unsealed with only the new shares',
+      'all peers were down, and only the new shares were used to unseal the restarted peers',
     ]);
   });
 

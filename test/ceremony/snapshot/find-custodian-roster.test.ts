@@ -77,7 +77,7 @@ describe('findSnapshotRoster', () => {
       'the specified roster does not match',
     );
     expect(() => findSnapshotRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow(
-      'no matching share generation 3',
+      'no share generation 3 with that threshold and count',
     );
   });
 });

@@ -84,7 +84,7 @@ describe('parseYamlDocument', () => {
     ],
     ['a no-break space as indentation', good.replace('  -', '\u00a0\u00a0-'), '4:1', /^U\+00A0/],
     ['a no-break space in a list', good.replace('- ', '-\u00a0'), '4:4', /^U\+00A0/],
-    ['a full-width colon', good.replace('title:', 'title\uff1a'), '1:6', /^U\+FF1A \(\uff1a\) is not a colon/],
+    ['a full-width colon', good.replace('title:', 'title\uff1a'), '1:6', /^U\+FF1A \(\uff1a\) looks like a colon/],
     ['a dash that a word processor made longer', good.replace('- ', '\u2013 '), '4:3', /^U\+2013/],
     ['typographic quotes', good.replace('5', '\u201c5\u201d'), '2:9', /^U\+201C .* quote/],
     ['a letter that only looks like one', good.replace('title', 't\u0456tle'), '1:1', /U\+0456/],

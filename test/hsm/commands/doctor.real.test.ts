@@ -82,7 +82,7 @@ it('says that a server which people unseal needs a migration first', async () =>
   const [status, faults] = await doctor('both.hcl', (text) => storage + text);
   expect([status, faults]).toEqual([
     0,
-    [expect.stringMatching(/^migration: .* a Shamir seal: .* until it is migrated$/)],
+    [expect.stringMatching(/^migration: .* a Shamir seal: .* until the seal is migrated$/)],
   ]);
   const verdict = 'After a restart, the server stays sealed until its seal is migrated.';
   expect((await run('doctor', 'now.hcl')).stdout).toContain(verdict);

@@ -131,7 +131,7 @@ describe('a server whose seal is one token', () => {
     await cluster.start(0);
     await waitForLog(
       cluster,
-      `decryption needs the token (hsm-a/seal: its key cannot decrypt this: this token has the serial number ${impostor.serial}, but the one that encrypted it had ${token(0).serial})`,
+      `decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server's stored data: this token has the serial number ${impostor.serial}, but the token that encrypted the data had ${token(0).serial})`,
       from,
     );
     const examined = async (): Promise<readonly [status: number | null, stored: string | undefined]> => {
@@ -231,7 +231,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     await cluster.start(0);
     await waitForLog(
       cluster,
-      'decryption needs 2 of 3 tokens, 1 responded (hsm-b/seal: there is no token with label "hsm-b"; hsm-c/seal: this was encrypted without it)',
+      'decryption needs 2 of 3 tokens, 1 responded (hsm-b/seal: there is no token with label "hsm-b"; hsm-c/seal: the stored data has no share for this HSM token)',
       from,
     );
     expect(await unsealed(cluster)).toBe(false);

@@ -100,7 +100,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
     await waitUnsealed(cluster);
     const log = await waitForLog(cluster, 'no longer degraded', from);
     expect(log).toContain(
-      `its key cannot decrypt this: this token has the serial number ${serial}, but the one that encrypted it had ${tokens[2].serial}`,
+      `the HSM key cannot decrypt the server's stored data: this token has the serial number ${serial}, but the token that encrypted the data had ${tokens[2].serial}`,
     );
     expect(log).toMatch(
       /degraded: what the server stored was encrypted without hsm-c[^]*upgrading recovery key[^]*upgrading stored keys/,

@@ -98,7 +98,7 @@ describe('a seal whose key is not what it should be', () => {
     const login = ['--token-label', 'hsm-a', '--login', '--pin', token().pin];
     await hsm.tool(...login, '--delete-object', '--type', 'pubkey', '--id', '15');
     expect(await key('pair', { rsa_oaep_hash: 'sha1', ...onToken })).toBe(
-      why('hsm-a/pair', 'the public key of the RSA key is not on the token, but disable_software_encryption needs it'),
+      why('hsm-a/pair', 'disable_software_encryption needs the RSA public key, which is not on the HSM token'),
     );
     expect(await key('pair', { rsa_oaep_hash: 'sha1' })).toBe('no error');
   });
@@ -193,31 +193,31 @@ describe('what the server has stored', () => {
     const blob = await plugin.encrypt(ROOT_KEY);
     const said = (changed: BlobInfo): Promise<string> => messageOf(plugin.decrypt(changed));
     expect(await said({ ...blob, ciphertext: altered(blob.ciphertext, 0) })).toBe(
-      'the token decrypted its part, but the result is not the key: what the server stored was modified',
+      'the HSM token decrypted its share, but the result is not the data key: the server\'s stored data was modified',
     );
     const otherIv = stored(blob, (text) =>
       text.replace(/"iv":"(.)/, (whole, first: string) => whole.replace(/.$/, first === 'A' ? 'B' : 'A')),
     );
     expect(await said(otherIv)).toBe(
-      'decryption needs the token (hsm-a/seal: its key cannot decrypt this: another key now has its name, or what the server stored was modified)',
+      'decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server\'s stored data: the key was replaced by another with the same name, or the data was modified)',
     );
     expect(await said(stored(otherIv, (text) => text.replace('"id":"01"', '"id":"02"')))).toBe(
-      'decryption needs the token (hsm-a/seal: its key cannot decrypt this: it was encrypted with the key "seal" (id 02), which is no longer on the token)',
+      'decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server\'s stored data: the data was encrypted with the key "seal" (id 02), which is no longer on the token)',
     );
     expect(await said(stored(blob, (text) => text.replace('quorate-kms/1', 'quorate-kms/9')))).toBe(
-      'what the server stored has the format "quorate-kms/9", but this quorate-kms only reads quorate-kms/1: install a newer version',
+      'the server\'s stored data has the format "quorate-kms/9", but this quorate-kms only reads quorate-kms/1: install a newer version',
     );
     expect(await said(stored(blob, (text) => text.replace('"aes-gcm"', '"none"')))).toBe(
-      'what the server stored is damaged',
+      'the server\'s stored data is corrupt',
     );
     expect(await said({ ...blob, keyId: 'bao-root-key', wrappedKey: new Uint8Array() })).toBe(
-      'what the server stored was encrypted by another seal, not by quorate-kms (its key: "bao-root-key"): start the server with that seal, and migrate',
+      'the server\'s stored data was encrypted by another seal, not by quorate-kms (its key: "bao-root-key"): start the server with that seal, and migrate to quorate-kms',
     );
     await plugin.finalize();
     await plugin.setConfig(severalTokens(tokens, 2));
     const both = await plugin.encrypt(ROOT_KEY);
     expect(await said({ ...both, ciphertext: altered(both.ciphertext, 0) })).toBe(
-      '2 tokens decrypted their parts, but these do not form the key: what the server stored was modified',
+      '2 HSM tokens decrypted their shares, but these do not form the data key: the server\'s stored data was modified',
     );
     await plugin.finalize();
   });
@@ -241,12 +241,12 @@ describe('the start', () => {
     const folder = await temporaryFolder();
     const start = (path: string): Promise<string> => messageOf(launched(program, { ...hsm.env, TMPDIR: path }));
     expect(await start(join(folder, 'none'))).toBe(
-      `quorate-kms does not start: cannot write to ${join(folder, 'none')} (ENOENT): set TMPDIR to another folder, in env of the plugin stanza`,
+      `quorate-kms does not start: cannot write to ${join(folder, 'none')} (ENOENT): set TMPDIR to another folder in the plugin stanza's env setting`,
     );
     const deep = join(folder, 'x'.repeat(100));
     await mkdir(deep);
     expect(await start(deep)).toMatch(
-      /^quorate-kms does not start: \S+ is too long for a socket: set TMPDIR to a shorter path, in env of the plugin stanza$/,
+      /^quorate-kms does not start: \S+ is too long for a socket: set TMPDIR to a shorter path in the plugin stanza's env setting$/,
     );
   });
 
@@ -255,7 +255,7 @@ describe('the start', () => {
     smallDisk(folder, '64k');
     const there = await launched(program, { ...hsm.env, TMPDIR: folder });
     expect(await messageOf(there.setConfig(oneToken(token())))).toBe(
-      `hsm-a/seal: the disk with ${folder} is full (ENOSPC): free some space, or set TMPDIR to another folder, in env of the plugin stanza`,
+      `hsm-a/seal: the disk with ${folder} is full (ENOSPC): free some space, or set TMPDIR to another folder in the plugin stanza's env setting`,
     );
     await there.kill();
   });
@@ -266,7 +266,7 @@ describe('the start', () => {
     const there = await launched(program, { ...hsm.env, TMPDIR: folder });
     const said = await messageOf(there.setConfig(oneToken(token())));
     expect(said.replace(/\/quorate-kms-\w+:/, ':')).toBe(
-      `hsm-a/seal: the compiled part of quorate-kms cannot be loaded from ${folder}: if that is mounted noexec, set TMPDIR to another folder, in env of the plugin stanza`,
+      `hsm-a/seal: the PKCS#11 addon of quorate-kms cannot be loaded from ${folder}: if that folder is mounted noexec, set TMPDIR to another folder in the plugin stanza's env setting`,
     );
     await there.kill();
   });

@@ -48,7 +48,7 @@ it('says so where one change is not enough', () => {
     twice(eu);
     twice(us);
   });
-  expect(fixes).toEqual([expect.stringMatching(/^no single change fixes it; start with this: remove/)]);
+  expect(fixes).toEqual([expect.stringMatching(/^no single change fixes this breach; start with this: remove/)]);
 });
 
 it('ends what several do by one change', () => {

@@ -134,6 +134,6 @@ it('asks all peers of quorate.yaml whatever VAULT_ADDR says, and tells so beside
   };
   const names = peers.map(({ name }) => name);
   expect(await status(peers[1]?.address ?? '')).toEqual({ stderr: '', names });
-  const stderr = 'using  prod from quorate.yaml, not the server of VAULT_ADDR\n';
+  const stderr = 'using  prod from quorate.yaml; ignoring VAULT_ADDR\n';
   expect(await status('https://127.0.0.1:9')).toEqual({ stderr, names });
 });

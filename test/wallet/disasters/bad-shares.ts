@@ -29,7 +29,7 @@ function putRaw(wallet: PlayedWallet, node: NodeName, document: string, bytes?: 
 }
 
 async function assertMixRefused(wallet: PlayedWallet, difference: 'runs' | 'sets'): Promise<void> {
-  const reason = `staged shares from different ${difference}`;
+  const reason = `stored new shares from different ${difference}`;
   await wallet.operator('refresh');
   await onAllNodes(async (node) => {
     assertFailed(await wallet.on(node, 'refresh'), reason, 'Run the MPC protocol again on all nodes');
@@ -41,14 +41,14 @@ async function assertMixRefused(wallet: PlayedWallet, difference: 'runs' | 'sets
 /** North's share was refused, so south's share of epoch 2 waits in vain until the next run replaces it. */
 async function repeatAfterRefusal(wallet: PlayedWallet): Promise<void> {
   assertPrinted(await wallet.operator('refresh'), 'epoch 1 is committed; epoch 2 is in progress');
-  assertPrinted(await wallet.operator('verify'), 'no new share is staged by north');
+  assertPrinted(await wallet.operator('verify'), 'no new share has been stored by north');
   await wallet.refresh();
 }
 
 /** quorate cannot check a DKLs23 share, so it commits the bad epoch. The test signature is what fails. */
 async function revertBadEpoch(wallet: PlayedWallet): Promise<void> {
   await wallet.settle();
-  assertPrinted(await wallet.operator('status'), 'epoch 2 is committed', 'Epoch 1 is kept', 'quorate shares confirm');
+  assertPrinted(await wallet.operator('status'), 'epoch 2 is committed', 'The old key shares of epoch 1 are still stored', 'quorate shares confirm');
   assertPrinted(await wallet.operator('verify'), 'The shares of epoch 2 have not been tested yet');
   assert.equal(await wallet.sign('challenge'), undefined, 'the bad shares signed their challenge');
   assertFailed(await wallet.on('north', 'confirm', ['--signature', '']), 'quorate shares revert');
@@ -67,7 +67,7 @@ export async function playRetry(wallet: PlayedWallet): Promise<void> {
   await onAllNodes(async (node) => {
     assertFailed(await wallet.on(node, 'refresh'), 'waiting for the staging');
   });
-  assertPrinted(await wallet.operator('verify'), 'no new share is staged by north', 'no new share is staged by south');
+  assertPrinted(await wallet.operator('verify'), 'no new share has been stored by north', 'no new share has been stored by south');
   await assertCommitted(wallet, 1);
   await wallet.refresh();
 }
@@ -102,7 +102,7 @@ export async function playRawErrorInPipe(wallet: PlayedWallet): Promise<void> {
     assertFailed(put, 'share-invalid');
     return repeatAfterRefusal(wallet);
   }
-  assertPrinted(assertDone(put), 'its content was not verified');
+  assertPrinted(assertDone(put), "the share's content was not verified");
   await revertBadEpoch(wallet);
 }
 

@@ -66,7 +66,7 @@ export async function playLostHsm(wallet: PlayedWallet): Promise<void> {
   await assertCannotSign(wallet);
   assertFailed(await wallet.on('north', 'verify'), 'hsm-token-missing');
   const token = await wallet.addToken('second');
-  assertFailed(await wallet.operator('enroll', '--home', 'north', ...token), 'a different --home');
+  assertFailed(await wallet.operator('enroll', '--home', 'north', ...token), 'a separate --home');
   await rm(wallet.path('north'), { recursive: true });
   await replaceKey(wallet, token);
   await restoreLostShare(wallet, 1);

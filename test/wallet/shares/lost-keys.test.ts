@@ -86,7 +86,7 @@ describe('a wallet for one of whose nodes another key is pinned', () => {
     const [east] = all;
     await expect(loadSharesAtNodeBoot(other, (east as WorldNode).over())).rejects.toMatchObject({
       code: 'epoch-stale',
-      message: expect.stringContaining('with an invalid signature') as string,
+      message: expect.stringContaining('whose signature or content is invalid') as string,
       hint: expect.stringContaining('a new wallet') as string,
     });
   });

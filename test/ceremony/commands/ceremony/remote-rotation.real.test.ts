@@ -77,7 +77,7 @@ describe('a root token', () => {
 
     // The machine of the last giver dies with the encoded token on the wire.
     await killBetween(apart, bo, first, /generate-root(?:-token)?\/update$/, '--ticket', his);
-    await desk.waitFor(/one\s+receipt is missing/);
+    await desk.waitFor(/one\s+custodian's\s+receipt\s+is\s+missing/);
     const lost = await joinWith(bo, first, '--ticket', his);
     await handIn(apart, lost);
     await desk.waitFor(/receipt of Bo: peer-\d: unclear/);

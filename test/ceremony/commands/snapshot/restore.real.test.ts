@@ -134,7 +134,7 @@ describe('quorate snapshot restore, onto new servers', () => {
     const seal = await transitSeal('restore');
     const { live, desk, args } = await prepareRestore(autoUnsealed(1, { seal }), { seal, joins: true });
     const { cluster } = live;
-    expect(unwrap((await desk.run(...args)).stderr)).toContain('has joined peer-1 by itself');
+    expect(unwrap((await desk.run(...args)).stderr)).toContain('has joined peer-1 automatically');
     await cluster.stop();
     for (const index of cluster.peers.keys()) await cluster.wipe(index);
     await cluster.start(0);

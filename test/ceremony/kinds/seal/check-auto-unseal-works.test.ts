@@ -11,7 +11,7 @@ const failing = {
 
 it.each([
   ['transit', /^Do not restart.*at the risk of losing its data/],
-  ['quorate-kms', /^A seal with several HSMs.*can unseal with its threshold of HSMs.*To seal it anyway/],
+  ['quorate-kms', /^A seal with several HSMs.*can unseal with its threshold of HSMs.*To seal the cluster anyway/],
 ])('says what follows from a %s seal that does not encrypt', async (type, hint) => {
   const { run } = fakeRun([], { login: () => Promise.resolve(failing) });
   const active = { peer: { name: 'vault-1' }, state: 'active', seal: { type, storageType: 'raft' } } as PeerStatus;

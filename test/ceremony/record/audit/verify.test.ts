@@ -89,7 +89,7 @@ describe('a record and the audit logs', () => {
     const { wrong } = await compare([log], { others: () => Promise.resolve([beside]) });
     expect(wrong).toEqual([
       expect.stringMatching(
-        /^unchecked: operation outside the time of this ceremony, whose ceremony record is not stored next to this one/,
+        /^unchecked: operation before or after this ceremony, with no matching record in the records folder/,
       ),
     ]);
   });

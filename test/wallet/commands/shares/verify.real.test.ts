@@ -48,7 +48,7 @@ describe('with the logins and policies that setup makes', () => {
     expect(people.stdout).toContain('all nodes agree');
     await rm(join(shared().folder, 'south.token'));
     const { stdout } = await shared().run(['shares', 'list']);
-    expect(stdout).toMatch(/not read: south\ntreasury: cannot read south's store: .*south\.token does not exist/);
+    expect(stdout).toMatch(/not read: south\ntreasury: cannot read south's KV store: .*south\.token does not exist/);
   });
 
   it('the encrypted shares are looked at by who may read them', async () => {
@@ -58,7 +58,7 @@ describe('with the logins and policies that setup makes', () => {
     }
     const verified = await verify();
     expect(verified.status).toBe(0);
-    expect(texts(verified.value)).toContainEqual('good south its encrypted share matches the share that it staged');
+    expect(texts(verified.value)).toContainEqual('good south its encrypted share matches the share announced to the other nodes');
     const path = 'mpc/data/treasury/envelopes';
     const kept = await shared().asRoot('south', 'GET', path);
     const put = (data: unknown, cas: number) =>
@@ -129,7 +129,7 @@ describe('with the logins and policies that setup makes', () => {
     const found = await verify();
     expect(found.status).toBe(5);
     expect(texts(found.value)).toContainEqual(
-      expect.stringContaining('wrong north 1 key share statement in its KV store'),
+      expect.stringContaining('wrong north its KV store has 1 signed statement with an invalid'),
     );
     const boot = await shared().run([
       ...['node', 'boot', 'treasury', ...asNode(shared().folder, node), '--exec', '--', '/bin/true'],
