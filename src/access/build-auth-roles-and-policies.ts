@@ -68,14 +68,14 @@ export function buildAuthRoleAndPolicyResources(
   const withSecrets = keyed.filter(({ method }) => method === 'approle');
   // Cert roles are written later, after the PKI engines that sign their certificates.
   const late = new Set(listCertAuthRolesWithPkiIssuer(setup).map(getAuthRolePath));
-  const logins = buildAuthResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
+  const logins = buildAuthResources(buildAuthRoleSpecs(setup), files).filter(({ path }) => !late.has(path));
   return [
     ...checked.stores.flatMap((mount): readonly VaultResource[] => [
       { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
       createVaultResource(`${mount}/config`, { cas_required: true }),
     ]),
     ...(withSecrets.length > 0 ? idempotencyStoreVaultResources() : []),
-    ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...rulesOf(one), ...OWN_TOKEN_RULES])),
+    ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...buildRolePolicyRules(one), ...OWN_TOKEN_RULES])),
     ...(keyed.length > 0
       ? [policy(apiKeyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
       : []),
@@ -94,7 +94,7 @@ export function buildAuthRoleAndPolicyResources(
     ...[...new Set(withSecrets.map(({ mount }) => mount))].map(disableUserLockout),
     ...roles
       .filter(({ method }) => method !== 'cert' || abilities.limitsCertificates)
-      .flatMap((one) => rateLimit(setup, one)),
+      .flatMap((one) => buildRateLimitQuota(setup, one)),
     ...(setup['audit-idempotency-key']
       ? [
           createVaultResource(`sys/config/auditing/request-headers/${IDEMPOTENCY_HEADER.toLowerCase()}`, {
@@ -105,7 +105,7 @@ export function buildAuthRoleAndPolicyResources(
   ];
 }
 
-const loginsOf = ({ name, network, roles }: AccessSetupFile): readonly AuthRoleSpec[] =>
+const buildAuthRoleSpecs = ({ name, network, roles }: AccessSetupFile): readonly AuthRoleSpec[] =>
   roles.map((one) => ({ ...one, policies: [rolePolicyName({ name }, one.name)], network: one.network ?? network }));
 
 /** Prefix of the URI SANs in a certificate that serves as an API key. */
@@ -142,7 +142,7 @@ export function buildCertAuthResources(
     ...(flavour === 'openbao' ? { not_after_bound: 'ttl-limited' } : {}),
   };
   const names = { allowed_organizational_units: [role.authority], allowed_uri_sans: [mark] };
-  const login = buildAuthResources(loginsOf(setup), new Map()).filter((one) => one.path === path);
+  const login = buildAuthResources(buildAuthRoleSpecs(setup), new Map()).filter((one) => one.path === path);
   return [
     createVaultResource(pkiSigningRolePath(setup, role), signing),
     ...login.map((one) => ({ ...one, data: { ...one.data, ...names, certificate: authority } })),
@@ -165,7 +165,7 @@ const signPath = (setup: AccessSetupFile, { authority, name }: CertAuthRoleWithP
 const disableUserLockout = (mount: string): VaultResource =>
   createVaultResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
 
-const rulesOf = ({ allow }: AuthRoleDefinition): readonly PolicyRule[] =>
+const buildRolePolicyRules = ({ allow }: AuthRoleDefinition): readonly PolicyRule[] =>
   Object.entries(allow).map(([path, can]) => [path, ...can] as const);
 
 /** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
@@ -213,7 +213,7 @@ const certificateRules = (setup: AccessSetupFile): readonly PolicyRule[] =>
   });
 
 /** Builds a role's login rate limit. Each server counts separately, per client address (OpenBao 2.7.2). */
-function rateLimit(setup: AccessSetupFile, one: AuthRoleDefinition): readonly VaultResource[] {
+function buildRateLimitQuota(setup: AccessSetupFile, one: AuthRoleDefinition): readonly VaultResource[] {
   const rate = one['logins-per-minute'];
   if (rate === undefined) return [];
   const path = `sys/quotas/rate-limit/${rolePolicyName(setup, one.name)}`;

@@ -8,7 +8,7 @@ import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { NEWLY_ISSUED_API_KEY_FLAGS } from './idempotent-secret-id.ts';
+import { FIRST_ISSUE_RESULT } from './idempotent-secret-id.ts';
 import type { ApiKey, IssuedApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './build-auth-roles-and-policies.ts';
 import type { RoleApiKeyClient } from './api-key-client-interface.ts';
@@ -70,7 +70,7 @@ export async function createCertificateApiKeyClient(
   return {
     at,
     role,
-    list: async () => (await readAll(place)).map(({ key }) => key),
+    list: async () => (await listCertificateKeys(place)).map(({ key }) => key),
     async issue(ask, { wrap, once }) {
       if (wrap !== undefined || once !== undefined) {
         throw new QuorateError(
@@ -87,7 +87,7 @@ export async function createCertificateApiKeyClient(
           hint: `Role ${at.role} uses client certificates, which cannot be restricted individually. Set the network on the role instead.`,
         });
       }
-      return { ...(await issue(place, request)), ...NEWLY_ISSUED_API_KEY_FLAGS };
+      return { ...(await issue(place, request)), ...FIRST_ISSUE_RESULT };
     },
     // A certificate login depends only on the role, which already exists.
     waitForPeers: () => Promise.resolve([]),
@@ -105,10 +105,10 @@ interface CertificateKey {
   readonly certificate: X509Certificate;
 }
 
-async function readAll(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
+async function listCertificateKeys(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
   const { session, engine } = place;
   const revoked = await listRevokedSerials(place);
-  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) => read(place, serial));
+  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) => readCertificateKey(place, serial));
   return all
     .filter((one) => one !== undefined)
     .filter(({ key }) => !revoked.has(key.accessor))
@@ -116,7 +116,7 @@ async function readAll(place: CertificateRoleContext): Promise<readonly Certific
 }
 
 /** Reads a certificate. Returns undefined if it is missing, has expired or is not a key of the role. */
-async function read(
+async function readCertificateKey(
   { session, engine, mark }: CertificateRoleContext,
   serial: string,
 ): Promise<CertificateKey | undefined> {
@@ -134,10 +134,10 @@ async function read(
       ?.slice(CERTIFICATE_URN_PREFIX.length + what.length + 1);
   const overlapEnds = Date.parse(said('overlap-ends') ?? '');
   const key = {
-    accessor: plain(certificate.serialNumber),
+    accessor: normalizeSerial(certificate.serialNumber),
     holder: typeof holder === 'string' ? holder.replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined,
     // Audit logs show the serial number in decimal.
-    id: decimal(certificate.serialNumber),
+    id: toDecimalSerial(certificate.serialNumber),
     created,
     expires,
     ttl: Math.round((expires - created) / 1000),
@@ -149,9 +149,9 @@ async function read(
   return { key, certificate };
 }
 
-const plain = (serial: string): string => serial.replaceAll(':', '').toLowerCase();
+const normalizeSerial = (serial: string): string => serial.replaceAll(':', '').toLowerCase();
 const withColons = (accessor: string): string => accessor.replaceAll(/..(?!$)/g, '$&:');
-const decimal = (serial: string): string => BigInt(`0x${plain(serial)}`).toString();
+const toDecimalSerial = (serial: string): string => BigInt(`0x${normalizeSerial(serial)}`).toString();
 
 /** Maps each serial number that the cert auth method rejects to the name of its CRL. */
 async function listRevokedSerials({
@@ -188,12 +188,12 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
       const reply = await session.request('POST', path, body);
       if (reply.status === 200) {
         const { certificate: pem, serial_number: serial } = getResponseData(reply);
-        const made = await read(place, String(serial));
+        const made = await readCertificateKey(place, String(serial));
         if (made === undefined)
           throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
         return { ...made.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
       }
-      failure = toResponseError('the server', `POST ${path}`, reply, HINT);
+      failure = toResponseError('the server', `POST ${path}`, reply, ISSUE_FAILURE_HINT);
       // After a 5xx, such as an audit device failure, the certificate may still have been issued.
       if (reply.status < 500) throw failure;
     } catch (error) {
@@ -203,7 +203,7 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
       });
     }
     const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
-    for (const { key, certificate } of await readAll(place)) {
+    for (const { key, certificate } of await listCertificateKeys(place)) {
       if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' })))
         await revokeCertificateKey(place, key.accessor);
     }
@@ -211,7 +211,7 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
   throw failure ?? new QuorateError('bug', 'no certificate request was sent');
 }
 
-const HINT =
+const ISSUE_FAILURE_HINT =
   'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 /** Bundles the certificate and private key into one PEM file, which curl, bao and quorate accept as both. */
@@ -229,7 +229,7 @@ async function bundleCertificateAndKey(certificate: string, privateKey: webcrypt
 async function revokeCertificateKey(place: CertificateRoleContext, accessor: string): Promise<boolean> {
   const { session, at, engine, signing } = place;
   const serial = withColons(accessor);
-  const found = await read(place, serial);
+  const found = await readCertificateKey(place, serial);
   if (found === undefined) return false;
   // The CRL's name includes the role, because a file's key administrator may not change other CRLs, and the
   // certificate's expiry in seconds.
@@ -238,7 +238,7 @@ async function revokeCertificateKey(place: CertificateRoleContext, accessor: str
     // The server returns 400 if the CRL does not exist.
     const reply = await session.request('GET', path);
     const { serials } = getResponseData(reply);
-    return typeof serials === 'object' && serials !== null && decimal(accessor) in serials;
+    return typeof serials === 'object' && serials !== null && toDecimalSerial(accessor) in serials;
   };
   if (await isRefused()) return false;
   const options = { repeatable: true };

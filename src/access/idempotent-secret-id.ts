@@ -21,7 +21,7 @@ import {
 const HINT = 'Run quorate access setup to create the mounts and policies that idempotency keys need.';
 
 /** The stored, encrypted content: first the request, later the key. Earlier versions stored the secret first. */
-const claimed = v.object({
+const storedRequestSchema = v.object({
   request: v.object({
     holder: v.string(),
     ttl: v.optional(v.number()),
@@ -29,7 +29,7 @@ const claimed = v.object({
     replaces: v.optional(v.object({ accessor: v.string(), until: v.number() })),
   }),
 });
-const issued = v.object({ secret: v.string() });
+const storedSecretSchema = v.object({ secret: v.string() });
 
 export interface ApiKeyIssueResult extends IssuedApiKey {
   /** Whether an earlier run issued this key. */
@@ -41,7 +41,7 @@ export interface ApiKeyIssueResult extends IssuedApiKey {
 }
 
 /** Result fields for a key that no earlier run can have issued. */
-export const NEWLY_ISSUED_API_KEY_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
+export const FIRST_ISSUE_RESULT = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * Returns the secret ID for an idempotency key: the earlier one while it is valid, otherwise a new one.
@@ -67,7 +67,7 @@ export async function issueSecretIdIdempotently(
       sharedClaim = isShared ? claim : undefined;
       return {
         ...(await issueAppRoleSecretId(session, at, request, { claim })),
-        ...NEWLY_ISSUED_API_KEY_FLAGS,
+        ...FIRST_ISSUE_RESULT,
         afterEnded,
       };
     },
@@ -88,7 +88,7 @@ export async function issueSecretIdIdempotently(
     IdempotencyKey.at(session, ['access', at.mount, at.role, idempotencyKey], HINT),
     {
       async restore(content) {
-        if (!v.is(issued, content)) throw notASecretId();
+        if (!v.is(storedSecretSchema, content)) throw invalidStoredEntryError();
         const stored = await findStored(content.secret);
         afterEnded ||= stored === undefined;
         if (stored === undefined) return undefined;
@@ -96,8 +96,8 @@ export async function issueSecretIdIdempotently(
         return { ...stored, again: true, afterEnded, replaced };
       },
       async takeOver(content) {
-        if (!v.is(issued, content)) {
-          if (!v.is(claimed, content)) throw notASecretId();
+        if (!v.is(storedSecretSchema, content)) {
+          if (!v.is(storedRequestSchema, content)) throw invalidStoredEntryError();
           return claimFor(content.request, true);
         }
         // An earlier version of quorate crashed before it handed out the key.
@@ -120,5 +120,5 @@ export async function issueSecretIdIdempotently(
   return key;
 }
 
-const notASecretId = (): QuorateError =>
+const invalidStoredEntryError = (): QuorateError =>
   new QuorateError('server-response', 'the entry stored for this idempotency key is not a secret ID');

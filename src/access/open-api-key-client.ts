@@ -3,7 +3,7 @@ import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { createCertificateApiKeyClient } from './client-certificates.ts';
-import { NEWLY_ISSUED_API_KEY_FLAGS, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
+import { FIRST_ISSUE_RESULT, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
 import {
   revokeSecretId,
   issueAppRoleSecretId,
@@ -70,7 +70,7 @@ export async function createSecretIdApiKeyClient(session: ClusterSession, at: Au
     list: () => listSecretIds(session, at),
     issue: async (ask, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...NEWLY_ISSUED_API_KEY_FLAGS }
+        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...FIRST_ISSUE_RESULT }
         : issueSecretIdIdempotently(session, at, ask, once),
     waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
     end: (accessor) => revokeSecretId(session, at, accessor),

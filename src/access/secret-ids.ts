@@ -53,7 +53,7 @@ export interface IssuedApiKey extends ApiKey {
   readonly secret: Secret;
 }
 
-type Call = Pick<ClusterSession, 'request'>;
+type RequestSession = Pick<ClusterSession, 'request'>;
 
 const toPathParameters = ({ mount, role }: AuthRoleRef): Record<'mount_point' | 'role_name', string> => ({
   mount_point: mount,
@@ -62,7 +62,7 @@ const toPathParameters = ({ mount, role }: AuthRoleRef): Record<'mount_point' | 
 const HINT =
   'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
-const refused = (path: string, reply: VaultResponse): QuorateError =>
+const toPostError = (path: string, reply: VaultResponse): QuorateError =>
   toResponseError('the server', `POST ${path}`, reply, HINT);
 
 export interface AuthRoleSettings {
@@ -76,7 +76,7 @@ export interface AuthRoleSettings {
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function readAppRole(session: Call, at: AuthRoleRef): Promise<AuthRoleSettings> {
+export async function readAppRole(session: RequestSession, at: AuthRoleRef): Promise<AuthRoleSettings> {
   const [method, path] = apiCall('getApproleRole', toPathParameters(at));
   const role = await session.request(method, path);
   const id = await session.request(...apiCall('getApproleRoleId', toPathParameters(at)));
@@ -106,7 +106,7 @@ export async function listSecretIds(session: ClusterSession, at: AuthRoleRef): P
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function lookUpSecretIdAccessor(
-  session: Call,
+  session: RequestSession,
   at: AuthRoleRef,
   accessor: string,
 ): Promise<ApiKey | undefined> {
@@ -115,19 +115,19 @@ export async function lookUpSecretIdAccessor(
   // A missing role also gives 404, but without this message.
   if (reply.status === 404 && String(getResponseData(reply)['error']).includes('failed to find accessor'))
     return undefined;
-  if (reply.status !== 200) throw refused(path, reply);
-  return readKey(getResponseData(reply));
+  if (reply.status !== 200) throw toPostError(path, reply);
+  return parseApiKey(getResponseData(reply));
 }
 
-export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Secret): Promise<ApiKey | undefined> {
+export async function lookUpSecretId(session: RequestSession, at: AuthRoleRef, secret: Secret): Promise<ApiKey | undefined> {
   const [method, path] = apiCall('approleSecretLookup', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id: secret }, { repeatable: true });
   if (reply.status === 204) return undefined;
-  if (reply.status !== 200) throw refused(path, reply);
-  return readKey(getResponseData(reply));
+  if (reply.status !== 200) throw toPostError(path, reply);
+  return parseApiKey(getResponseData(reply));
 }
 
-function readKey(data: ResponseFields): ApiKey {
+function parseApiKey(data: ResponseFields): ApiKey {
   const { metadata, cidr_list: networks } = data;
   const about = (metadata ?? {}) as ResponseFields;
   // Metadata is untrusted: the key's issuer can write anything there.
@@ -156,7 +156,7 @@ function readKey(data: ResponseFields): ApiKey {
 }
 
 /** Builds a key's metadata, which is visible in lookups and audit logs. */
-function metadataOf({ holder, replaces }: ApiKeyRequest, id: string, claim: string | undefined): string {
+function buildKeyMetadata({ holder, replaces }: ApiKeyRequest, id: string, claim: string | undefined): string {
   return JSON.stringify({
     holder,
     key: id,
@@ -167,8 +167,8 @@ function metadataOf({ holder, replaces }: ApiKeyRequest, id: string, claim: stri
   });
 }
 
-const bodyOf = (request: ApiKeyRequest, id: string, claim: string | undefined): ResponseFields => ({
-  metadata: metadataOf(request, id, claim),
+const buildIssueRequestBody = (request: ApiKeyRequest, id: string, claim: string | undefined): ResponseFields => ({
+  metadata: buildKeyMetadata(request, id, claim),
   ...(request.ttl === undefined ? {} : { ttl: request.ttl }),
   ...(request.networks.length === 0 ? {} : { cidr_list: request.networks, token_bound_cidrs: request.networks }),
 });
@@ -204,7 +204,7 @@ export async function issueAppRoleSecretId(
     ids.add(id);
     const chosen = wrap === undefined ? Secret.fromText(randomBytes(32).toString('base64url')) : undefined;
     try {
-      const body = { ...bodyOf(request, id, claim), ...omitUndefined({ secret_id: chosen }) };
+      const body = { ...buildIssueRequestBody(request, id, claim), ...omitUndefined({ secret_id: chosen }) };
       const reply = await session.request(method, path, body, omitUndefined({ wrapTtl: wrap }));
       if (reply.status === 200) {
         const { accessor, secret } = parseIssuedSecretId(path, reply, wrap !== undefined);
@@ -215,7 +215,7 @@ export async function issueAppRoleSecretId(
         await revokeLostSecretIds(session, at, ids, id);
         return { ...key, secret: Secret.fromText(secret) };
       }
-      failure = refused(path, reply);
+      failure = toPostError(path, reply);
       // After a 5xx, such as an audit device failure, the key may still have been issued.
       if (reply.status < 500) throw failure;
     } catch (error) {
@@ -285,12 +285,12 @@ export async function revokeMatchingSecretIds(
  * @returns whether it existed.
  * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if it remains valid.
  */
-export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: string): Promise<boolean> {
+export async function revokeSecretId(session: RequestSession, at: AuthRoleRef, accessor: string): Promise<boolean> {
   if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return false;
   const [method, path] = apiCall('approleSecretAccessorDestroy', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return true;
-  if (reply.status >= 300) throw refused(path, reply);
+  if (reply.status >= 300) throw toPostError(path, reply);
   throw new QuorateError(
     'lease-unrevoked',
     `the secret ID with accessor ${accessor} was revoked but still exists on the server`,

@@ -12,7 +12,7 @@ import {
 import { apiKeyAdminPolicyName, listRolesWithApiKeys, rolePolicyName } from './build-auth-roles-and-policies.ts';
 import { type AccessSetupFile, listAuthRolePaths } from './setup-file-schema.ts';
 
-const policiesOf = (login: ResponseFields): readonly string[] =>
+const getTokenPolicies = (login: ResponseFields): readonly string[] =>
   Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
 
 /**
@@ -52,7 +52,7 @@ export async function assertNoUnmanagedRoleChanges(
     }
     if (!logins.has(path)) continue;
     const live = (await session.read(path, { signal })) as ResponseFields | null;
-    if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
+    if (live === null || getTokenPolicies(live).some((one) => one.startsWith(own))) continue;
     throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
       hint: 'Use another name or mount in the setup file, or add --take-over to overwrite the existing configuration, which also affects its current users.',
     });
@@ -71,7 +71,7 @@ export async function findObsoleteAuthRolesAndPolicies(
 ): Promise<readonly StaleResource[]> {
   const own = rolePolicyName(setup, '');
   const isOurs = (login: ResponseFields): boolean => {
-    const policies = policiesOf(login);
+    const policies = getTokenPolicies(login);
     return policies.length > 0 && policies.every((one) => one.startsWith(own));
   };
   const logins = await findStaleAuthRoles(session, isOurs, listAuthRolePaths(setup), signal);

@@ -41,7 +41,7 @@ interface SetupRun {
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
  * @param what names the objects searched for, in the plural.
  */
-export async function findStaleResourcesIfPermitted<T>(
+export async function findStaleResourcesOrWarn<T>(
   { output }: CommandContext,
   what: string,
   find: () => Promise<readonly T[]>,

@@ -119,7 +119,7 @@ export interface CommandContext {
   secretOutput(descriptor?: number, options?: { readonly terminal?: boolean }): Promise<SecretOutput>;
   /** Registers cleanup that runs when the command ends, whether or not it succeeded. */
   atEnd(work: () => void): void;
-  /** Revokes the tokens that `login` created, closes idle connections and runs the `atEnd` callbacks. */
+  /** Revokes the tokens that `login` created, closes idle connections and runs the `seekToEnd` callbacks. */
   close(): Promise<void>;
 }
 

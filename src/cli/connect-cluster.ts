@@ -54,7 +54,7 @@ export async function connectCluster(
     choice.login === undefined
       ? choice.auth
       : (await import('../config/auth-methods.ts')).parseLoginOption(choice.login, cwd);
-  const cluster = await chosenCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
+  const cluster = await selectCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
   const namespace = (choice.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // The namespace appears in titles and records, so reject a misplaced secret.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
@@ -65,7 +65,7 @@ export async function connectCluster(
   return namespace === '' ? cluster : { ...cluster, namespace };
 }
 
-async function chosenCluster(
+async function selectCluster(
   choice: ClusterSelection,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
@@ -123,7 +123,7 @@ async function chosenCluster(
       hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultEnvVariableName('ADDR')}.`,
     });
   }
-  const settings = { ...readPeerSettingsFromEnv(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
+  const settings = { ...readPeerSettingsFromEnv(surrounding.address, env), ...chooseProxy(env), ...pickConnectionOptions(choice, cwd) };
   return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers: [connectPeer(settings)] };
 }
 
@@ -154,10 +154,10 @@ export function resolveServerSettings(
       hint: "Use a URL such as https://vault.example:8200. If the value is a token or a share, treat it as compromised: it is in your shell's history.",
     });
   }
-  return { ...readPeerSettingsFromEnv(address, env), ...chooseProxy(env), ...flags(choice, cwd) };
+  return { ...readPeerSettingsFromEnv(address, env), ...chooseProxy(env), ...pickConnectionOptions(choice, cwd) };
 }
 
-function flags(choice: ClusterSelection, cwd: string): Partial<PeerSettings> {
+function pickConnectionOptions(choice: ClusterSelection, cwd: string): Partial<PeerSettings> {
   return {
     ...(choice.ca === undefined ? {} : { ca: resolve(cwd, choice.ca) }),
     ...omitUndefined({ pin: choice.pin }),

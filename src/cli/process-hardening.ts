@@ -1,7 +1,7 @@
 import { excludeMemoryFromCoreDumps } from '../core/platform/memory.ts';
 
 /** The parts of `process` that hardening reads or changes. */
-type Guarded = Pick<NodeJS.Process, 'execArgv' | 'env' | 'on' | 'off' | 'exit'>;
+type ProcessControls = Pick<NodeJS.Process, 'execArgv' | 'env' | 'on' | 'off' | 'exit'>;
 
 /** Signals that quorate forwards to a program that it runs. */
 const FORWARDED_SIGNALS = [
@@ -33,7 +33,7 @@ const SAFE_NODE_OPTIONS =
  * @returns the signal that the first SIGINT, SIGTERM, SIGQUIT or SIGHUP aborts (a second one, except SIGHUP, exits
  * immediately), and the reason for refusing to run if Node's settings could expose secrets.
  */
-export function hardenProcess(guarded: Guarded): {
+export function hardenProcess(guarded: ProcessControls): {
   readonly signal: AbortSignal;
   readonly refusal: string | undefined;
   /**
@@ -76,7 +76,7 @@ export function hardenProcess(guarded: Guarded): {
 }
 
 /** Describes an unsafe Node flag or variable by name, never by value. */
-function findUnsafeNodeSetting({ execArgv, env }: Guarded): string | undefined {
+function findUnsafeNodeSetting({ execArgv, env }: ProcessControls): string | undefined {
   const flag = execArgv.find((one) => UNSAFE_NODE_FLAGS.test(one));
   if (flag !== undefined) return `Node.js was started with ${flag.split('=')[0] ?? flag}, which can expose secrets`;
   // NODE_DEBUG=http prints headers, and so tokens, from inside Node.

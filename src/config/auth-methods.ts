@@ -3,15 +3,15 @@ import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { isInlineCredential } from '../core/secret-detection.ts';
 
-const PART = '[A-Za-z0-9][A-Za-z0-9._-]{0,63}';
+const NAME_PATTERN = '[A-Za-z0-9][A-Za-z0-9._-]{0,63}';
 const mount = v.pipe(
   v.string(),
   v.regex(
-    new RegExp(`^${PART}(?:/${PART}){0,4}$`),
+    new RegExp(`^${NAME_PATTERN}(?:/${NAME_PATTERN}){0,4}$`),
     "expected the auth method's mount path: letters, digits, dots, dashes and slashes",
   ),
 );
-const name = v.pipe(v.string(), v.regex(new RegExp(`^${PART}$`), 'expected only letters, digits, dots and dashes'));
+const name = v.pipe(v.string(), v.regex(new RegExp(`^${NAME_PATTERN}$`), 'expected only letters, digits, dots and dashes'));
 /** A setting that names a file. */
 export const filePathSchema = v.pipe(
   v.string(),
@@ -101,12 +101,12 @@ export type AuthMethod = AuthSettings['method'];
 /** The settings of one method. */
 export type AuthMethodSettings<M extends AuthMethod> = Extract<AuthSettings, { readonly method: M }>;
 
-const FILES = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
+const FILE_SETTINGS = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
 
 /** Returns `auth` with relative file paths resolved against `folder`. */
 export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSettings {
   const absolute: Record<string, unknown> = { ...auth };
-  for (const key of FILES) {
+  for (const key of FILE_SETTINGS) {
     const value = absolute[key];
     if (typeof value === 'string') absolute[key] = resolve(folder, value);
   }
@@ -126,7 +126,7 @@ export function parseLoginOption(line: string, folder: string, option = '--login
     const [, key, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
     if (key === undefined || value === undefined || Object.hasOwn(settings, key)) {
       throw new QuorateError('usage', `${option} must have the form METHOD,NAME=VALUE,... without repeated names`, {
-        hint: HINT,
+        hint: LOGIN_OPTION_HINT,
       });
     }
     settings[key] = value;
@@ -142,8 +142,8 @@ export function parseLoginOption(line: string, folder: string, option = '--login
       ? 'unknown auth method or setting'
       : `${setting}: ${own}`;
   });
-  throw new QuorateError('usage', `invalid ${option}: ${faults.join('; ')}`, { hint: HINT });
+  throw new QuorateError('usage', `invalid ${option}: ${faults.join('; ')}`, { hint: LOGIN_OPTION_HINT });
 }
 
-const HINT =
+const LOGIN_OPTION_HINT =
   'Use the same settings as under auth in quorate.yaml, for example jwt,role=ci,github-audience=https://vault.example.';

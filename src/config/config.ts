@@ -17,7 +17,7 @@ const name = v.pipe(
   v.string(),
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected only letters, digits, dots and dashes'),
 );
-const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
+const nonNegativeInteger = v.pipe(v.number(), v.integer(), v.minValue(0));
 
 const address = v.pipe(
   v.string(),
@@ -99,8 +99,8 @@ const wallet = createWalletSchema(authSchema);
 
 const policy = v.strictObject({
   'smallest-threshold': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 2),
-  'largest-clock-skew-seconds': v.optional(whole, 5),
-  'shortest-key-validity-days': v.optional(whole, 365),
+  'largest-clock-skew-seconds': v.optional(nonNegativeInteger, 5),
+  'shortest-key-validity-days': v.optional(nonNegativeInteger, 365),
   /** How long a prompt waits for an answer before the ceremony is aborted. 0 means no limit. */
   'longest-wait-minutes': v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(10_000)), 240),
 });
@@ -163,7 +163,7 @@ export async function loadConfig(file: string): Promise<Config> {
     Object.entries(config.clusters).map(([key, one]) => [key, withAbsolutePaths(one, folder)]),
   );
   const wallets = Object.fromEntries(
-    Object.entries(config.wallets).map(([key, one]) => [key, { ...one, nodes: withAbsoluteLogins(one.nodes, folder) }]),
+    Object.entries(config.wallets).map(([key, one]) => [key, { ...one, nodes: resolveNodeAuthPaths(one.nodes, folder) }]),
   );
   const watch = resolveAuditWatchFilePaths(config.watch, folder);
   const records = resolve(folder, config.records);
@@ -198,7 +198,7 @@ export function chooseCluster(
   return { name: chosen, cluster: found };
 }
 
-function withAbsoluteLogins(nodes: WalletConfig['nodes'], folder: string): WalletConfig['nodes'] {
+function resolveNodeAuthPaths(nodes: WalletConfig['nodes'], folder: string): WalletConfig['nodes'] {
   return Object.fromEntries(
     Object.entries(nodes).map(([key, { auth, ...node }]) => [
       key,

@@ -7,7 +7,7 @@ import { filePathSchema } from './auth-methods.ts';
 /** Schema of the `edge` section of `quorate.yaml`: the proxies in front of a cluster's servers. */
 
 const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
-const most = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(1_000_000));
+const limitValue = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(1_000_000));
 const ip = v.pipe(
   v.string(),
   v.check((text) => isIP(text) !== 0, 'expected an IP address such as 10.0.0.9'),
@@ -28,20 +28,20 @@ const limit = (perMinute: number) =>
   v.optional(
     v.strictObject({
       /** Requests per node per minute. */
-      'per-node': v.optional(most, perMinute),
+      'per-node': v.optional(limitValue, perMinute),
       'paths': v.optional(v.array(apiPath)),
     }),
     {},
   );
 
-const oldest = (time: string) =>
+const maxAgeSchema = (time: string) =>
   v.optional(v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m')), time);
 const listName = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
   v.notValues(['countries', 'trial'], 'the blocklist names countries and trial are reserved'),
 );
-const codes = v.optional(
+const countryCodes = v.optional(
   v.pipe(
     v.array(v.pipe(v.string(), v.regex(/^[A-Z]{2}$/, 'expected a two-letter upper-case country code, such as DE'))),
     v.minLength(1),
@@ -50,16 +50,16 @@ const codes = v.optional(
 
 /** Blocklists and country rules. Their files are kept up to date outside quorate. */
 const refuse = v.strictObject({
-  lists: v.optional(v.record(listName, v.strictObject({ file: filePathSchema, oldest: oldest('2d') })), {}),
+  lists: v.optional(v.record(listName, v.strictObject({ file: filePathSchema, oldest: maxAgeSchema('2d') })), {}),
   countries: v.optional(
     v.pipe(
       v.strictObject({
         /** A database in MaxMind's format. */
         database: filePathSchema,
-        oldest: oldest('60d'),
+        oldest: maxAgeSchema('60d'),
         /** Blocks all other countries. Addresses with no known country are allowed. */
-        only: codes,
-        not: codes,
+        only: countryCodes,
+        not: countryCodes,
       }),
       v.check(
         ({ only, not }) => (only === undefined) !== (not === undefined),
@@ -125,14 +125,14 @@ export const edgeProxySchema = v.strictObject({
   'tls-certificate': v.optional(file),
   'tls-key': v.optional(file),
   /** Client networks, each with the number of nodes that share one source address. */
-  'networks': v.optional(v.array(v.strictObject({ network: cidrSchema, nodes: v.optional(most, 1) }))),
+  'networks': v.optional(v.array(v.strictObject({ network: cidrSchema, nodes: v.optional(limitValue, 1) }))),
   'pods': v.optional(pods),
   'refuse': v.optional(refuse),
   'clients': v.optional(clients),
   'limits': v.optional(
     v.strictObject({
       /** Limit per node, for both new connections in ten seconds and open connections. */
-      connections: v.optional(most, 10),
+      connections: v.optional(limitValue, 10),
       logins: limit(20),
       credentials: limit(20),
     }),

@@ -8,7 +8,7 @@ import { decodeTextLeniently } from './text-encoding.ts';
  */
 
 const PEM = /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^]+?-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g;
-const CHAIN = /-----BEGIN (?:PKCS7|CMS)-----([^]+?)-----END/;
+const PKCS7_PEM = /-----BEGIN (?:PKCS7|CMS)-----([^]+?)-----END/;
 
 /** Reads a certificate file as PEM. Returns the text unchanged if it is already PEM or contains no certificate. */
 export async function readCertificates(path: string): Promise<string> {
@@ -19,11 +19,11 @@ export async function readCertificates(path: string): Promise<string> {
 
 /** Returns every certificate in a file as PEM. PEM blocks are not validated. */
 export function extractCertificates(bytes: Uint8Array): readonly string[] {
-  if (bytes[0] === SEQUENCE && (bytes[1] ?? 0) >= 0x80) return inDer(bytes);
+  if (bytes[0] === SEQUENCE && (bytes[1] ?? 0) >= 0x80) return convertDerToPem(bytes);
   const text = decodeTextLeniently(bytes);
   const blocks = text.match(PEM);
   if (blocks !== null) return blocks;
-  const [, chain] = CHAIN.exec(text) ?? [];
+  const [, chain] = PKCS7_PEM.exec(text) ?? [];
   const dense = (chain ?? text).replaceAll(/\s+/g, '');
   if (dense === '' || !/^[A-Za-z0-9+/]+={0,2}$/.test(dense)) return [];
   return extractCertificates(Buffer.from(dense, 'base64'));
@@ -33,11 +33,11 @@ const SEQUENCE = 0x30;
 /** The ASN.1 tag `[0]`, which marks both the content of a PKCS#7 message and its certificates. */
 const CONTEXT_TAG_0 = 0xa0;
 
-function inDer(bytes: Uint8Array): readonly string[] {
+function convertDerToPem(bytes: Uint8Array): readonly string[] {
   try {
     return [new X509Certificate(bytes).toString()];
   } catch {
-    return readPkcs7Certificates(bytes).flatMap((one) => inDer(one));
+    return readPkcs7Certificates(bytes).flatMap((one) => convertDerToPem(one));
   }
 }
 
@@ -49,15 +49,15 @@ function readPkcs7Certificates(bytes: Uint8Array): readonly Uint8Array[] {
   return splitDerValues(inside(signedData, CONTEXT_TAG_0)).map(({ whole }) => whole);
 }
 
-interface Part {
+interface DerValue {
   readonly tag: number;
   readonly whole: Uint8Array;
   readonly content: Uint8Array;
 }
 
 /** Splits consecutive DER values, stopping at the first malformed one. */
-function splitDerValues(bytes: Uint8Array): readonly Part[] {
-  const parts: Part[] = [];
+function splitDerValues(bytes: Uint8Array): readonly DerValue[] {
+  const parts: DerValue[] = [];
   for (let at = 0; at + 2 <= bytes.length;) {
     const short = bytes[at + 1] ?? 0;
     const more = short > 0x80 ? short - 0x80 : 0;

@@ -43,11 +43,11 @@ export const cidrSchema = v.pipe(
 
 /** Reports whether two lists denote the same networks, regardless of notation. */
 export function areSameNetworks(some: readonly string[], others: readonly string[]): boolean {
-  const isIn = (list: readonly string[], one: string): boolean => list.some((other) => sameNetwork(one, other));
+  const isIn = (list: readonly string[], one: string): boolean => list.some((other) => isSameNetwork(one, other));
   return some.every((one) => isIn(others, one)) && others.every((one) => isIn(some, one));
 }
 
-function sameNetwork(one: string, other: string): boolean {
+function isSameNetwork(one: string, other: string): boolean {
   const [a, b] = [readNetwork(one), readNetwork(other)];
   if (a === undefined || b === undefined) return one === other;
   if (a.family !== b.family || a.length !== b.length) return false;

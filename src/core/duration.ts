@@ -1,6 +1,6 @@
 import { QuorateError } from './errors.ts';
 
-const UNITS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 
 /** A duration: one or more numbers with units (`90s`, `15m`, `1h30m`). */
 export const DURATION_PATTERN = /^(?:[0-9]{1,6}[dhms]){1,4}$/;
@@ -10,7 +10,7 @@ export function parseDuration(text: string): number | undefined {
   if (!DURATION_PATTERN.test(text)) return undefined;
   let seconds = 0;
   for (const [, count = '', unit = ''] of text.matchAll(/([0-9]+)([dhms])/g))
-    seconds += Number(count) * (UNITS[unit] ?? 0);
+    seconds += Number(count) * (SECONDS_PER_UNIT[unit] ?? 0);
   return seconds;
 }
 
@@ -28,7 +28,7 @@ export function parseDurationOption(name: string, text: string, examples: string
 export function formatDuration(seconds: number): string {
   let rest = Math.max(0, Math.round(seconds));
   const parts: string[] = [];
-  for (const [unit, size] of Object.entries(UNITS).toReversed()) {
+  for (const [unit, size] of Object.entries(SECONDS_PER_UNIT).toReversed()) {
     const count = Math.floor(rest / size);
     rest -= count * size;
     if (count > 0 && parts.length < 2) parts.push(`${count}${unit}`);

@@ -14,7 +14,7 @@ export type HtmlContent = Html | string | number | boolean | null | undefined | 
  * Template tag that builds HTML. Escapes values that are not `Html`, joins arrays, omits undefined and null, and strips
  * the template's indentation.
  */
-export function markup(parts: TemplateStringsArray, ...values: readonly HtmlContent[]): Html {
+export function safeHtml(parts: TemplateStringsArray, ...values: readonly HtmlContent[]): Html {
   const tidy = parts.map((part) => part.replaceAll(/\n\s+/g, '\n').replace(/> $/, '>\n'));
   return new Html(tidy.reduce((page, part, index) => page + render(values[index - 1]) + part));
 }
@@ -43,22 +43,22 @@ function escape(text: string): string {
 
 /** Renders text in monospace, for digests and requests. */
 export function renderHtmlCode(text: string | undefined): Html | undefined {
-  return text === undefined ? undefined : markup`<code>${text}</code>`;
+  return text === undefined ? undefined : safeHtml`<code>${text}</code>`;
 }
 
 /** Renders a short value, such as a date or name, that a table must not break across lines. */
 export function renderNoWrapHtmlSpan(text: string | undefined): Html | undefined {
-  return text === undefined ? undefined : markup`<span class="unbroken">${text}</span>`;
+  return text === undefined ? undefined : safeHtml`<span class="unbroken">${text}</span>`;
 }
 
 /** Renders a list of names and values, omitting entries without a value. */
 export function renderDefinitionList(entries: readonly (readonly [string, HtmlContent])[]): Html {
   const known = entries.filter(([, value]) => value !== undefined && value !== '');
-  if (known.length === 0) return markup``;
-  return markup`<dl>
+  if (known.length === 0) return safeHtml``;
+  return safeHtml`<dl>
     ${known.map(
       ([name, value]) =>
-        markup`<div>
+        safeHtml`<div>
           <dt>${name}</dt>
           <dd>${value}</dd>
         </div> `,
@@ -77,15 +77,15 @@ export function renderHtmlTable(
 ): Html {
   const used = columns.map((_, index) => rows.some((row) => row[index] !== undefined && row[index] !== ''));
   const head = columns.map((column, index) =>
-    used[index] === true ? markup`<th scope="col">${column}</th>` : undefined,
+    used[index] === true ? safeHtml`<th scope="col">${column}</th>` : undefined,
   );
   const cell = (value: HtmlContent, index: number): Html | undefined =>
-    used[index] === true ? markup`<td data-name="${columns[index]}">${value}</td>` : undefined;
+    used[index] === true ? safeHtml`<td data-name="${columns[index]}">${value}</td>` : undefined;
   const detailRow = (detail: Html | undefined): Html | undefined =>
     detail === undefined || detail.text === ''
       ? undefined
-      : markup`<tr class="details"><td colspan="${used.filter(Boolean).length}">${detail}</td></tr> `;
-  return markup`<table>
+      : safeHtml`<tr class="details"><td colspan="${used.filter(Boolean).length}">${detail}</td></tr> `;
+  return safeHtml`<table>
     <thead>
       <tr>
         ${head}
@@ -94,7 +94,7 @@ export function renderHtmlTable(
     <tbody>
       ${rows.map(
         (row, number) =>
-          markup`<tr>
+          safeHtml`<tr>
             ${columns.map((_, index) => cell(row[index], index))}
           </tr> ${detailRow(details[number])}`,
       )}
@@ -106,7 +106,7 @@ export function renderHtmlTable(
 export function renderHtmlSection(title: string, content: Html | undefined): Html | undefined {
   return content === undefined
     ? undefined
-    : markup`<section>
+    : safeHtml`<section>
         <h2>${title}</h2>
         ${content}
       </section> `;
@@ -204,7 +204,7 @@ export function renderHtmlPage(title: string, body: Html, more = ''): string {
   const style = STYLE + more;
   const hash = createHash('sha256').update(style).digest('base64');
   const policy = `default-src 'none'; style-src 'sha256-${hash}'; base-uri 'none'; form-action 'none'`;
-  const head = markup`<meta charset="utf-8" />
+  const head = safeHtml`<meta charset="utf-8" />
     <meta http-equiv="Content-Security-Policy" content="${policy}" />
     <meta name="viewport" content="width=device-width, initial-scale=1" />
     <meta name="referrer" content="no-referrer" />

@@ -8,7 +8,7 @@ declare const QUORATE_VERSION: string | undefined;
 export const PACKAGE_FOLDER = join(import.meta.dirname, '..', '..');
 
 /** The version of quorate, as in package.json. */
-export const version: string = typeof QUORATE_VERSION === 'string' ? QUORATE_VERSION : versionOfSource();
+export const version: string = typeof QUORATE_VERSION === 'string' ? QUORATE_VERSION : readPackageVersion();
 
 /**
  * Returns the identifier of the running build: the hexadecimal SHA-256 of dist/SHA256SUMS, which lists every file of
@@ -28,7 +28,7 @@ export function readBuildHash(): string {
   }
 }
 
-function versionOfSource(): string {
+function readPackageVersion(): string {
   const text = readFileSync(join(PACKAGE_FOLDER, 'package.json'), 'utf8');
   return (JSON.parse(text) as { version: string }).version;
 }

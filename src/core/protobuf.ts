@@ -111,11 +111,11 @@ export function encodeProtobuf(...fields: readonly FieldToEncode[]): Uint8Array 
   const parts: Uint8Array[] = [];
   for (const [number, value] of fields) {
     if (typeof value === 'number' || typeof value === 'boolean') {
-      if (Number(value) !== 0) parts.push(varintBytes(number * 8 + VARINT), varintBytes(Number(value)));
+      if (Number(value) !== 0) parts.push(encodeVarint(number * 8 + VARINT), encodeVarint(Number(value)));
       continue;
     }
     const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value;
-    if (bytes.length > 0) parts.push(varintBytes(number * 8 + LENGTH), varintBytes(bytes.length), bytes);
+    if (bytes.length > 0) parts.push(encodeVarint(number * 8 + LENGTH), encodeVarint(bytes.length), bytes);
   }
   return concatBytes(parts);
 }
@@ -126,7 +126,7 @@ export function encodeMapField(number: number, map: Readonly<Record<string, stri
 }
 
 /** Encodes a varint: groups of seven bits, least significant first. */
-function varintBytes(value: number): Uint8Array {
+function encodeVarint(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = value;
   for (; rest > 0x7f; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);

@@ -2,7 +2,7 @@
 
 /** 32 bytes or more. */
 const HEXADECIMAL = /[0-9a-f]{64}/i;
-const PADDED = /(?<![A-Za-z0-9+/])[A-Za-z0-9+/]{43}=/;
+const PADDED_BASE64_KEY = /(?<![A-Za-z0-9+/])[A-Za-z0-9+/]{43}=/;
 const VAULT_TOKEN = /\bhv[sbr]\.[\w-]{20}/i;
 /**
  * An OpenBao token. Host names (`vault-b.production-eu-west-1`) look similar, but have a dash and no capital letter,
@@ -31,8 +31,8 @@ export function mayContainSecret(text: string): boolean {
   if ((text.match(ADDRESS) ?? []).some(pathContainsSecret)) return true;
   const rest = text.replaceAll(ADDRESS, ' ; ');
   if (HEXADECIMAL.test(rest) || HEXADECIMAL.test(rest.replaceAll(/[\s:-]/g, ''))) return true;
-  if (PADDED.test(rest) || VAULT_TOKEN.test(rest) || TOKEN.test(rest)) return true;
-  return (rest.match(LONG_WORD) ?? []).some((word) => isMixed(word) && anyStretch(word, ({ isNames }) => !isNames));
+  if (PADDED_BASE64_KEY.test(rest) || VAULT_TOKEN.test(rest) || TOKEN.test(rest)) return true;
+  return (rest.match(LONG_WORD) ?? []).some((word) => looksRandom(word) && someShareCandidate(word, ({ isNames }) => !isNames));
 }
 
 /**
@@ -42,7 +42,7 @@ export function mayContainSecret(text: string): boolean {
 export function pathContainsSecret(place: string): boolean {
   if (WHOLE_TOKEN.test(place) || HEXADECIMAL.test(place)) return true;
   return (place.match(LONG_WORD) ?? []).some((word) =>
-    anyStretch(word, ({ text, isWhole, isNames }) => isWhole && !isNames && isMixed(text)),
+    someShareCandidate(word, ({ text, isWhole, isNames }) => isWhole && !isNames && looksRandom(text)),
   );
 }
 
@@ -66,7 +66,7 @@ export const isSecretArgument = (word: string): boolean =>
   (word.length <= BASE64_SHARE_LENGTH && !LEASE.test(word) && pathContainsSecret(word));
 
 /** Patterns that can only be file content, even after it has been resolved as a path. */
-const CONTENTS: readonly (readonly [shape: RegExp, name: string])[] = [
+const FILE_CONTENT_PATTERNS: readonly (readonly [shape: RegExp, name: string])[] = [
   [/-----BEGIN [A-Z0-9 ]*PRIVATE KEY/, 'a private key'],
   [/-----BEGIN [A-Z0-9 ]*CERTIFICATE/, 'a certificate'],
   // A PEM header, the same in base64 (as Kubernetes stores it), or a PEM body without its first and last line.
@@ -76,28 +76,28 @@ const CONTENTS: readonly (readonly [shape: RegExp, name: string])[] = [
 ];
 
 /** Reports whether `text` is a key, certificate or token rather than a file name. */
-export const isInlineCredential = (text: string): boolean => CONTENTS.some(([shape]) => shape.test(text));
+export const isInlineCredential = (text: string): boolean => FILE_CONTENT_PATTERNS.some(([shape]) => shape.test(text));
 
 /**
  * Describes the kind of file content that was passed in place of a path, or returns undefined. Real file names can
  * match too, so call this only for paths that do not exist.
  */
 export function detectFileContentGivenAsPath(path: string): string | undefined {
-  const known = CONTENTS.find(([shape]) => shape.test(path));
+  const known = FILE_CONTENT_PATTERNS.find(([shape]) => shape.test(path));
   if (known !== undefined) return known[1];
   if (isSecretArgument(path) || pathContainsSecret(path)) return 'a value that looks like a share or a token';
   return /[\r\n]/.test(path) ? 'multi-line text' : undefined;
 }
 
 /** Reports whether a word has both cases, and no more slashes than random base64 would have. */
-function isMixed(word: string): boolean {
+function looksRandom(word: string): boolean {
   const slashes = word.split('/').length - 1;
   const cases = /[a-z]/.test(word) && /[A-Z]/.test(word);
   return cases && slashes <= (/[0-9+]/.test(word) ? word.length / 7 : 1);
 }
 
 /** A substring with the length of a base64 share. */
-interface Stretch {
+interface ShareCandidate {
   readonly text: string;
   /** Whether it starts and ends at path segment boundaries. */
   readonly isWhole: boolean;
@@ -105,7 +105,7 @@ interface Stretch {
   readonly isNames: boolean;
 }
 
-function anyStretch(word: string, is: (stretch: Stretch) => boolean): boolean {
+function someShareCandidate(word: string, is: (stretch: ShareCandidate) => boolean): boolean {
   // Mask the word-like runs with NUL, which cannot occur in `word`.
   const words = word.replaceAll(WORDS, (one) => '\0'.repeat(one.length));
   for (let start = 0; start + BASE64_SHARE_LENGTH <= word.length; start += 1) {

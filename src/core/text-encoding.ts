@@ -24,9 +24,9 @@ export function toUtf8(bytes: Uint8Array, name: string): Uint8Array<ArrayBuffer>
   const [encoding, mark] = detectEncoding(bytes);
   const text = encoding === 'UTF-8' ? Uint8Array.from(bytes.subarray(mark)) : fromUtf16(bytes, mark, encoding);
   if (text !== undefined && isUtf8(text)) return text;
-  const line = text === undefined ? undefined : firstBadLine(text);
+  const line = text === undefined ? undefined : findFirstInvalidLine(text);
   text?.fill(0);
-  throw notText(name, encoding, line);
+  throw createEncodingError(name, encoding, line);
 }
 
 /** Like `toUtf8`, but returns a string. Not for secrets. */
@@ -65,11 +65,11 @@ export function decodeStrictUtf8(bytes: Uint8Array, name: string): string {
       hint: 'Save it as UTF-8: iconv -f UTF-16 -t UTF-8 FILE > NEW',
     });
   }
-  if (!isUtf8(bytes)) throw notText(name, encoding, firstBadLine(bytes));
+  if (!isUtf8(bytes)) throw createEncodingError(name, encoding, findFirstInvalidLine(bytes));
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
 }
 
-const NAMES: Readonly<Record<string, string>> = {
+const CHARACTER_NAMES: Readonly<Record<string, string>> = {
   '\u00a0': 'a no-break space',
   '\u00ad': 'a soft hyphen',
   '\u200b': 'a zero-width space',
@@ -81,7 +81,7 @@ const NAMES: Readonly<Record<string, string>> = {
 export function describeCharacter(character: string): string {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   const name =
-    NAMES[character] ?? (/[^\p{C}\p{Z}\p{M}\p{Default_Ignorable_Code_Point}]/u.test(character) ? character : undefined);
+    CHARACTER_NAMES[character] ?? (/[^\p{C}\p{Z}\p{M}\p{Default_Ignorable_Code_Point}]/u.test(character) ? character : undefined);
   return name === undefined ? `U+${code}` : `U+${code} (${name})`;
 }
 
@@ -146,7 +146,7 @@ function fromUtf16(bytes: Uint8Array, mark: number, encoding: Encoding): Uint8Ar
 }
 
 /** Returns the 1-based number of the first invalid line. No multi-byte UTF-8 sequence contains a line feed byte. */
-function firstBadLine(text: Uint8Array): number {
+function findFirstInvalidLine(text: Uint8Array): number {
   for (let line = 1, start = 0; ; line += 1) {
     const end = text.indexOf(LINE_FEED, start);
     if (end < 0 || !isUtf8(text.subarray(start, end))) return line;
@@ -154,7 +154,7 @@ function firstBadLine(text: Uint8Array): number {
   }
 }
 
-function notText(name: string, encoding: Encoding, line: number | undefined): QuorateError {
+function createEncodingError(name: string, encoding: Encoding, line: number | undefined): QuorateError {
   if (encoding !== 'UTF-8' || line === undefined) {
     return new QuorateError('file-invalid', `${name} is not valid ${encoding} text`, {
       hint: 'The file is corrupt or binary. Save it as UTF-8.',

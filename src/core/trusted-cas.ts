@@ -4,20 +4,20 @@ import { getCACertificates } from 'node:tls';
 import { HAS_CERTIFICATE_STORE } from './platform/system.ts';
 
 /** The system trust stores of Linux distributions: bundle files, and folders of single certificates. */
-const BUNDLES = [
+const CA_BUNDLE_FILES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
   '/etc/ssl/ca-bundle.pem',
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
   '/etc/ssl/cert.pem',
 ];
-const FOLDERS = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
+const CA_FOLDERS = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
 /**
  * Returns the PEM CA certificates to trust when none is configured: the system's (as for `bao` and `vault`), Node's
  * bundled ones, and NODE_EXTRA_CA_CERTS. Callers must pass them to Node explicitly, because the launcher and
- * `clearNodeDefaultCas` leave Node without defaults.
+ * `clearDefaultCaCertificates` leave Node without defaults.
  */
 export function loadDefaultCaCertificates(): readonly string[] {
   const all = [
@@ -36,8 +36,8 @@ export function loadDefaultCaCertificates(): readonly string[] {
 function loadSystemCaCertificates(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: folders = '' } = env;
-  const bundle = (file === '' ? BUNDLES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
-  const single = (folders === '' ? FOLDERS : folders.split(':')).flatMap((folder) =>
+  const bundle = (file === '' ? CA_BUNDLE_FILES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
+  const single = (folders === '' ? CA_FOLDERS : folders.split(':')).flatMap((folder) =>
     listCertificateFiles(folder, bundle.length > 0),
   );
   return [...bundle, ...single.flatMap(readPemCertificates)];
@@ -49,7 +49,7 @@ function loadSystemCaCertificates(env: Readonly<Record<string, string | undefine
  */
 export function findCaBundleFiles(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   const { SSL_CERT_FILE: file = '', NODE_EXTRA_CA_CERTS: extra = '' } = env;
-  const bundle = (file === '' ? BUNDLES : [file]).find((one) => readPemCertificates(one).length > 0);
+  const bundle = (file === '' ? CA_BUNDLE_FILES : [file]).find((one) => readPemCertificates(one).length > 0);
   return [bundle ?? '', extra].filter((one) => one !== '');
 }
 
@@ -75,7 +75,7 @@ function readPemCertificates(file: string): readonly string[] {
  * Empties Node's default CA list. Node parses the whole list for the first TLS context, even if that context has its
  * own CAs, and this takes longer than a request to the server.
  */
-export function clearNodeDefaultCas(): void {
+export function clearDefaultCaCertificates(): void {
   // Node 22.15 to 22.18 and 24.0 to 24.4 lack this function, so a named import would fail. They are only slower.
   const tls: Partial<typeof import('node:tls')> = process.getBuiltinModule('node:tls');
   tls.setDefaultCACertificates?.([]);

@@ -66,14 +66,14 @@ export function createChildTokenHandle(
 }
 
 /** `forbidden`: the parent may not create this token. `substituted`: an agent replaces every token with its own. */
-type NoChild = 'forbidden' | 'substituted';
+type ChildTokenFailure = 'forbidden' | 'substituted';
 
 /** Requests a child token. The request is safe to retry: a token whose response is lost owns no leases and expires. */
 async function requestChild(
   parent: VaultTokenSession,
   { tokenRole, ttlMs }: ChildTokenRequest,
   options: VaultRequestOptions,
-): Promise<LeaseOwnerToken | NoChild> {
+): Promise<LeaseOwnerToken | ChildTokenFailure> {
   const [method, path] =
     tokenRole === undefined ? apiCall('tokenCreate') : apiCall('tokenCreateRole', { role_name: tokenRole });
   // Without a role, the child inherits the parent's policies, including `default`, which lets it renew itself.
@@ -149,14 +149,14 @@ export async function createChildToken(
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw vaultAgentOverridesTokenError('an idempotency key');
+  if (child === 'substituted') throw agentForcesTokenError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function vaultAgentOverridesTokenError(feature: string): QuorateError {
+export function agentForcesTokenError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,
@@ -206,7 +206,7 @@ export async function selectLeaseOwnerToken(
     if (typeof child !== 'string') return { ...child, renewable, renewalObstacle };
   }
   if (may('revokeLease')) {
-    if (uses > 0 && uses < MIN_TOKEN_USES) throw tooFewUses(uses);
+    if (uses > 0 && uses < MIN_TOKEN_USES) throw tooFewUsesError(uses);
     return { ...useLoginTokenAsLeaseOwner(login.session), renewalObstacle };
   }
   if (!login.own || isBatch || child === 'substituted') return undefined;
@@ -273,7 +273,7 @@ function tokenBoundCidrError(): QuorateError {
   });
 }
 
-function tooFewUses(uses: number): QuorateError {
+function tooFewUsesError(uses: number): QuorateError {
   return new QuorateError('denied', `the token has only ${uses} uses left`, {
     hint: `quorate needs a token with at least ${MIN_TOKEN_USES} uses. Raise token_num_uses on the auth role, or set it to 0 (no limit).`,
   });

@@ -4,7 +4,7 @@ import { isStdoutCapturedByShell } from '../core/platform/inspect-file-descripto
 /**
  * Values that are not masked: masking would hide ordinary log text, such as port numbers, and so reveal them anyway.
  */
-const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
+const TRIVIAL_VALUE_PATTERN = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
 
 /**
  * Returns the workflow commands that mask `secrets`. GitHub's runner masks line by line, so each line is also masked
@@ -14,7 +14,7 @@ export function renderGithubMaskCommands(secrets: readonly string[]): string {
   const parts = new Set(secrets.flatMap((secret) => [secret, ...secret.split(/[\r\n]+/)]));
   const escape = (text: string): string => text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
   return [...parts]
-    .filter((part) => !TRIVIAL.test(part.trim()))
+    .filter((part) => !TRIVIAL_VALUE_PATTERN.test(part.trim()))
     .map((part) => `::add-mask::${escape(part)}\n`)
     .join('');
 }
@@ -22,7 +22,7 @@ export function renderGithubMaskCommands(secrets: readonly string[]): string {
 /** Variables that CI systems set. */
 const CI_VARIABLES = ['CI', 'GITLAB_CI', 'JENKINS_URL', 'TF_BUILD', 'TEAMCITY_VERSION'];
 
-function mayLeadToRunner(descriptor: number): boolean {
+function mayBeRunnerPipe(descriptor: number): boolean {
   try {
     const stats = fstatSync(descriptor);
     // Use standard output only if it is known not to be captured by a shell.
@@ -39,7 +39,7 @@ function mayLeadToRunner(descriptor: number): boolean {
  */
 export function chooseGithubMaskFileDescriptor(
   env: Readonly<Record<string, string | undefined>>,
-  isRunnerStream: (descriptor: number) => boolean = mayLeadToRunner,
+  isRunnerStream: (descriptor: number) => boolean = mayBeRunnerPipe,
 ): number | string {
   if (env['GITHUB_ACTIONS'] === 'true') {
     return [2, 1].find(isRunnerStream) ?? "neither standard error nor standard output is connected to GitHub's runner";

@@ -13,25 +13,25 @@ import {
 } from '../vault/kv/check-and-set.ts';
 
 /** The mounts that store and encrypt idempotency entries, shared by all credential types. */
-const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
+const STORE_MOUNTS = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
 
 /** Returns the Vault resources that setup creates for the idempotency store. */
 export const idempotencyStoreVaultResources = (): readonly VaultResource[] => [
-  { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
+  { path: `sys/mounts/${STORE_MOUNTS.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
   // Keep no old versions, and require check-and-set on every write.
-  createVaultResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
-  { path: `sys/mounts/${STORE.transit}`, data: { type: 'transit' }, kind: 'mount' },
+  createVaultResource(`${STORE_MOUNTS.kv}/config`, { max_versions: 1, cas_required: true }),
+  { path: `sys/mounts/${STORE_MOUNTS.transit}`, data: { type: 'transit' }, kind: 'mount' },
 ];
 
-const OWN = '{{identity.entity.id}}';
+const ENTITY_ID_TEMPLATE = '{{identity.entity.id}}';
 
 /** Returns the policy rules that give a token access to the idempotency entries of its own entity only. */
 export const idempotencyStorePolicyRules = (): readonly PolicyRule[] => [
-  [`${STORE.kv}/data/${OWN}/*`, 'create', 'update', 'read'],
-  [`${STORE.kv}/metadata/${OWN}`, 'list'],
-  [`${STORE.kv}/metadata/${OWN}/*`, 'read', 'list', 'delete'],
-  [`${STORE.transit}/encrypt/${OWN}`, 'create', 'update'],
-  [`${STORE.transit}/decrypt/${OWN}`, 'update'],
+  [`${STORE_MOUNTS.kv}/data/${ENTITY_ID_TEMPLATE}/*`, 'create', 'update', 'read'],
+  [`${STORE_MOUNTS.kv}/metadata/${ENTITY_ID_TEMPLATE}`, 'list'],
+  [`${STORE_MOUNTS.kv}/metadata/${ENTITY_ID_TEMPLATE}/*`, 'read', 'list', 'delete'],
+  [`${STORE_MOUNTS.transit}/encrypt/${ENTITY_ID_TEMPLATE}`, 'create', 'update'],
+  [`${STORE_MOUNTS.transit}/decrypt/${ENTITY_ID_TEMPLATE}`, 'update'],
 ];
 
 /** The stored entry of an idempotency key. Only `box` holds secrets, and it is encrypted by the transit engine. */
@@ -52,7 +52,7 @@ export interface IdempotencyEntryWithKvVersion {
   readonly entry: IdempotencyEntry | undefined;
 }
 
-const HINT =
+const SETUP_HINT =
   'Run quorate db setup with idempotency: true to create the mounts and policies that idempotency keys need.';
 
 /** Storage for one idempotency key of one entity. A token can read and write only its own entity's entries. */
@@ -65,7 +65,7 @@ export class IdempotencyStore {
   private constructor(caller: VaultRequester, entity: string, path: string, hint: string) {
     this.#caller = caller;
     this.#entity = entity;
-    this.#place = { mount: STORE.kv, path, hint };
+    this.#place = { mount: STORE_MOUNTS.kv, path, hint };
     this.#hint = hint;
   }
 
@@ -75,7 +75,7 @@ export class IdempotencyStore {
    * @param hint the error hint for a missing store.
    * @throws QuorateError `usage` if the token has no entity (it was not issued by an auth method).
    */
-  static async open(caller: VaultRequester, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
+  static async open(caller: VaultRequester, of: readonly string[], hint = SETUP_HINT): Promise<IdempotencyStore> {
     const [method, path] = apiCall('tokenLookupSelf');
     const reply = await caller.request(method, path);
     if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply);
@@ -121,7 +121,7 @@ export class IdempotencyStore {
   async seal(content: unknown): Promise<string> {
     const plaintext = Secret.fromText(Buffer.from(JSON.stringify(content)).toString('base64'));
     try {
-      const path = `${STORE.transit}/encrypt/${this.#entity}`;
+      const path = `${STORE_MOUNTS.transit}/encrypt/${this.#entity}`;
       const reply = await this.#caller.request('POST', path, { plaintext }, { repeatable: true });
       const { ciphertext: box } = getResponseData(reply);
       if (reply.status !== 200 || typeof box !== 'string')
@@ -137,7 +137,7 @@ export class IdempotencyStore {
    * @throws QuorateError as `toResponseError`.
    */
   async unseal(box: string): Promise<ResponseFields> {
-    const path = `${STORE.transit}/decrypt/${this.#entity}`;
+    const path = `${STORE_MOUNTS.transit}/decrypt/${this.#entity}`;
     const reply = await this.#caller.request('POST', path, { ciphertext: box }, { repeatable: true });
     const { plaintext: text } = getResponseData(reply);
     if (reply.status !== 200 || typeof text !== 'string')

@@ -8,7 +8,7 @@ import {
   useLoginTokenAsLeaseOwner,
   MAX_TOKEN_TTL_MS,
   selectLeaseOwnerToken,
-  vaultAgentOverridesTokenError,
+  agentForcesTokenError,
 } from './child-token.ts';
 import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
@@ -39,7 +39,7 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
         return createChildToken(login.session, { tokenRole, ttlMs }, options);
       }
       const token = await selectLeaseOwnerToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
-      if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevoke(engine.name);
+      if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevokeError(engine.name);
       seen.hasOwnToken ||= token?.revoke !== undefined;
       return token ?? useLoginTokenAsLeaseOwner(login.session);
     };
@@ -76,7 +76,7 @@ async function resumeToken(
   if (token.secret === undefined) return token;
   try {
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(token.session, options)))
-      throw vaultAgentOverridesTokenError('an idempotency key');
+      throw agentForcesTokenError('an idempotency key');
     const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {
@@ -138,7 +138,7 @@ async function logInForReplacement(
   }
 }
 
-function cannotRevoke(name: string): QuorateError {
+function cannotRevokeError(name: string): QuorateError {
   return new QuorateError(
     'denied',
     `no credential was requested for ${name}, because this token would be unable to revoke it`,

@@ -37,7 +37,7 @@ interface LeaseRequest {
   readonly lostHint?: string;
 }
 
-const LOST_HINT =
+const LOST_RESPONSE_HINT =
   'If a credential was created, it stays valid until it expires, or until the requesting token expires or is revoked.';
 
 /**
@@ -52,7 +52,7 @@ export async function requestLease(
 ): Promise<{ readonly reply: VaultResponse; readonly lease: Lease }> {
   const lost = (cause: string): QuorateError =>
     new QuorateError('credential-reply-lost', `a credential for ${role} was requested, but ${cause}`, {
-      hint: `${LOST_HINT} ${lostHint}`.trim(),
+      hint: `${LOST_RESPONSE_HINT} ${lostHint}`.trim(),
     });
   let isSent = false;
   const onSent = (): void => {

@@ -57,12 +57,12 @@ function splitAtCommas(text: string): readonly string[] {
   return text.split(/,(?=[a-z-]+=)/).flatMap((part) => (part.startsWith('target=') ? [part] : part.split(',')));
 }
 
-export const readRoleOptionSetting = ({ settings }: SecretsEngineRoleRequest, name: string): string | undefined =>
+export const getRoleSetting = ({ settings }: SecretsEngineRoleRequest, name: string): string | undefined =>
   settings.get(name)?.at(-1);
 
 /** Reads a setting that names a variable. @throws QuorateError `usage`. */
 export function readVariableNameSetting(spec: SecretsEngineRoleRequest, name: string): string | undefined {
-  const value = readRoleOptionSetting(spec, name);
+  const value = getRoleSetting(spec, name);
   if (value === undefined || VARIABLE_NAME_PATTERN.test(value)) return value;
   throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not a valid variable name`, {
     hint: 'Use only letters, digits and underscores.',

@@ -145,10 +145,10 @@ export function expandPathVariables<S extends SecretFieldSelector>(
 }
 
 /** Variables that change how programs run or where they load code from. A secret's author must not control them. */
-const UNSAFE =
+const UNSAFE_VARIABLE_PATTERN =
   /^(?:LD_.*|DYLD_.*|GCONV_PATH|PATH|SHELL|IFS|ENV|BASH_.*|SHELLOPTS|PS4|PROMPT_COMMAND|(?:NODE|JAVA_TOOL|JDK_JAVA|_JAVA)_OPTIONS|NODE_PATH|PYTHON.*|PERL.*|RUBY.*|GIT_.*|HOME)$/;
 /** Lower-case variables of that kind, which only `names=keep` can produce. */
-const UNSAFE_LOWER_CASE = /^(?:npm_config_.*|(?:https?|all)_proxy)$/;
+const UNSAFE_LOWER_CASE_VARIABLE_PATTERN = /^(?:npm_config_.*|(?:https?|all)_proxy)$/;
 
 /** Derives a variable's name from a field: `db-password` becomes DB_PASSWORD. @throws QuorateError `usage`. */
 export function deriveEnvVariableName({ path, field, prefix = '', keepsNames }: Omit<SecretReference, 'name'>): string {
@@ -162,7 +162,7 @@ export function deriveEnvVariableName({ path, field, prefix = '', keepsNames }: 
       },
     );
   }
-  if (!UNSAFE.test(name) && !UNSAFE_LOWER_CASE.test(name)) return name;
+  if (!UNSAFE_VARIABLE_PATTERN.test(name) && !UNSAFE_LOWER_CASE_VARIABLE_PATTERN.test(name)) return name;
   throw new QuorateError('usage', `${path} would set the variable ${name}, which changes how programs run`, {
     hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one. To pass this field anyway, use '${path}#${field}=${name}'.`,
   });

@@ -49,7 +49,7 @@ export class PrivateFolder {
       const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY_FOLDER) === true;
       if (!isUsersChoice && isTmpfs(base) !== true)
         warn?.('no tmpfs available: secret files are stored on disk until the program exits');
-      const warden = run(LOCK_AND_CLEANUP_SCRIPT, path);
+      const warden = spawnDetachedScript(LOCK_AND_CLEANUP_SCRIPT, path);
       void removeStaleFolders(base, path);
       return new PrivateFolder(path, () => warden.stdin?.end());
     }
@@ -87,7 +87,7 @@ export class PrivateFolder {
   }
 }
 
-function run(script: string, folder: string): ReturnType<typeof spawn> {
+function spawnDetachedScript(script: string, folder: string): ReturnType<typeof spawn> {
   // Detached into a separate session, so that signals from the terminal or to quorate's process group do not reach it.
   const child = spawn('sh', ['-c', script, folder], { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env: {} });
   child.on('error', () => undefined);
@@ -105,6 +105,6 @@ async function removeStaleFolders(base: string, own: string): Promise<void> {
     if (!name.startsWith(PREFIX) || path === own) continue;
     const found = await stat(path).catch(() => undefined);
     if (found !== undefined && found.uid === uid && Date.now() - found.mtimeMs > MIN_STALE_FOLDER_AGE_MS)
-      run(REMOVE_STALE_FOLDER_SCRIPT, path).stdin?.end();
+      spawnDetachedScript(REMOVE_STALE_FOLDER_SCRIPT, path).stdin?.end();
   }
 }

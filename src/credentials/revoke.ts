@@ -42,7 +42,7 @@ export async function revokeAndVerify<T>(
 }
 
 /** A credential that expires by itself if its revocation fails. */
-interface Expiring {
+interface ExpiringCredential {
   /** For messages, such as `the token for payments`. */
   readonly subject: string;
   readonly facts?: RevocationResult['facts'];
@@ -55,7 +55,7 @@ export type ReportedRevocationStatus = true | 'expired' | 'expires' | 'not-allow
 
 /** Describes the outcome of `revokeAndVerify` for the receipt. */
 export function describeRevocation(
-  credential: Expiring,
+  credential: ExpiringCredential,
   outcome: { readonly result: ReportedRevocationStatus } | { readonly error: QuorateError },
 ): RevocationResult {
   const { subject, facts, expiresAt } = credential;

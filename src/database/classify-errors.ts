@@ -13,14 +13,14 @@ const TRANSIENT_MYSQL_ERRORS = new Set([
 ]);
 
 /** MongoDB's error for an account that lacks the privilege for a command. */
-const NOT_ALLOWED = /\bnot authorized on \S+ to execute command\b/;
+const MONGODB_UNAUTHORIZED_PATTERN = /\bnot authorized on \S+ to execute command\b/;
 
 /**
  * Reports whether a Vault error contains a database error that a retry would not fix. Vault's drivers write these as
  * `(SQLSTATE 2BP01)` for PostgreSQL, and `Error 1396 (HY000)` for MariaDB and MySQL.
  */
 export function isPermanentDatabaseError(text: string): boolean {
-  if (NOT_ALLOWED.test(text)) return true;
+  if (MONGODB_UNAUTHORIZED_PATTERN.test(text)) return true;
   const state = /\(SQLSTATE ([0-9A-Z]{5})\)/.exec(text)?.[1];
   if (state !== undefined) return !TRANSIENT_SQLSTATES.test(state);
   const number = /\bError (\d{4})\b(?: \([0-9A-Z]{5}\))?:/.exec(text)?.[1];

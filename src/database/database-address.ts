@@ -31,12 +31,12 @@ const MYSQL_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'verify-identity': 'verify-full',
 };
 /** Other connection security parameters, which are not passed on to programs, and the values that leave them off. */
-const PROTECTIONS = [
+const SECURITY_PARAMETERS = [
   ...['channel_binding', 'gssencmode', 'require_auth', 'sslcert', 'sslcrl', 'sslcrldir', 'sslkey'],
   ...['ssl_min_protocol_version', 'sslnegotiation'],
   ...['ssl-cert', 'ssl-key', 'ssl-crl', 'ssl-crlpath', 'ssl-capath', 'ssl-cipher', 'tls-version'],
 ];
-const NOT_ASKED = ['', 'disable', 'prefer', 'postgres'];
+const SECURITY_OFF_VALUES = ['', 'disable', 'prefer', 'postgres'];
 /** The TLS modes of Go's MySQL driver, which Vault's connection uses. */
 const GO_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'true': 'verify-full',
@@ -46,16 +46,16 @@ const GO_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
 };
 
 /** Driver parameters for choosing among several hosts, and the values that leave them off. */
-const CHOOSING = [
+const HOST_SELECTION_PARAMETERS = [
   ...['load_balance_hosts', 'targetServerType', 'loadBalanceHosts'],
   ...['failover', 'loadBalanceStrategy'],
 ];
-const NOT_CHOOSING = ['', 'any', 'disable', 'false'];
+const HOST_SELECTION_OFF_VALUES = ['', 'any', 'disable', 'false'];
 
 const TARGET_HINT =
   "Pass the database's address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://..., rediss://...)";
 
-function unknown(message: string, hint = TARGET_HINT): QuorateError {
+function unknownTargetError(message: string, hint = TARGET_HINT): QuorateError {
   return new QuorateError('database-target-unknown', message, { hint });
 }
 
@@ -72,7 +72,7 @@ function assertSingleHostUrl(text: string, whose: string): void {
   if (jdbc === undefined && SCHEMES[scheme] === 'postgresql') return;
   const inQuery = /[?&](?:host|hostaddr|port)=[^&]*(?:,|%2C)/i.test(text);
   if (failover === undefined && !/,|%2C|address=/i.test(hosts) && !inQuery) return;
-  throw unknown(
+  throw unknownTargetError(
     `${whose} has several hosts, but quorate and its output formats support only one`,
     'Pass --target with one address that always points to the primary, such as a DNS name or a proxy.',
   );
@@ -96,11 +96,11 @@ export function parseDatabaseAddress(text: string): DatabaseAddress {
   assertSingleHostUrl(text, '--target');
   const url = toUrl(text);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
-  if (url === null || engine === undefined) throw unknown('--target is not a database URL');
-  if (url.username !== '' || url.password !== '') throw unknown('--target must not contain credentials');
+  if (url === null || engine === undefined) throw unknownTargetError('--target is not a database URL');
+  if (url.username !== '' || url.password !== '') throw unknownTargetError('--target must not contain credentials');
   const ignored =
-    PROTECTIONS.find((one) => !NOT_ASKED.includes(url.searchParams.get(one) ?? '')) ??
-    CHOOSING.find((one) => !NOT_CHOOSING.includes(url.searchParams.get(one) ?? ''));
+    SECURITY_PARAMETERS.find((one) => !SECURITY_OFF_VALUES.includes(url.searchParams.get(one) ?? '')) ??
+    HOST_SELECTION_PARAMETERS.find((one) => !HOST_SELECTION_OFF_VALUES.includes(url.searchParams.get(one) ?? ''));
   if (ignored !== undefined) {
     throw new QuorateError(
       'database-target-unknown',
@@ -116,7 +116,7 @@ export function parseDatabaseAddress(text: string): DatabaseAddress {
 /** Parses the `connection_url` of a Vault connection (`MOUNT/config/NAME`). */
 export function parseConnectionUrl(text: string): DatabaseAddress {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
-  if (mysql !== undefined) return fromGo(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
+  if (mysql !== undefined) return fromGoMysqlDsn(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
   const plain = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
   assertSingleHostUrl(plain, "the server's connection");
   const url = toUrl(plain);
@@ -137,7 +137,7 @@ function toUrl(text: string): URL | null {
   const places = hosts.split(',').map((one) => /^(?:\[([^\]]*)\]|([^:]*))(?::([0-9]*))?$/.exec(one));
   if (url === null || places.includes(null)) return null;
   if (!url.searchParams.has('host')) {
-    url.searchParams.set('host', places.map((one) => one?.[1] ?? decoded(one?.[2] ?? '')).join(','));
+    url.searchParams.set('host', places.map((one) => one?.[1] ?? decodeUrlComponent(one?.[2] ?? '')).join(','));
     url.searchParams.set('port', places.map((one) => one?.[3] ?? '').join(','));
   }
   return url;
@@ -146,7 +146,7 @@ function toUrl(text: string): URL | null {
 function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
   if (engine === 'mongodb') return parseMongodb(url);
   // A socket folder is given as a percent-encoded host, or in the query as in libpq.
-  const host = url.searchParams.get('host') ?? decoded(url.hostname.replace(/^\[(.*)\]$/, '$1'));
+  const host = url.searchParams.get('host') ?? decodeUrlComponent(url.hostname.replace(/^\[(.*)\]$/, '$1'));
   // JDBC and node-postgres request TLS with `ssl=true`, which libpq treats as `require`.
   const unsaid = engine === 'redis' ? redisMode(url) : 'prefer';
   const asked = /^(?:false|0)?$/i.test(url.searchParams.get('ssl') ?? '') ? unsaid : 'require';
@@ -157,14 +157,14 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
     .toLowerCase()
     .replace('_', '-');
   const tls = MODES.find((one) => one === mode) ?? (Object.hasOwn(MYSQL_MODES, mode) ? MYSQL_MODES[mode] : undefined);
-  if (host === '' || tls === undefined) throw unknown("the database's address has no host, or an unknown sslmode");
-  const database = decoded(url.pathname.replace(/^\//, ''));
+  if (host === '' || tls === undefined) throw unknownTargetError("the database's address has no host, or an unknown sslmode");
+  const database = decodeUrlComponent(url.pathname.replace(/^\//, ''));
   if (engine === 'redis') checkRedis(url, { host, tls, database });
   const sessions = engine === 'postgresql' ? (url.searchParams.get('target_session_attrs') ?? '') : '';
   return {
     engine,
     host,
-    ...portsOf(url, engine),
+    ...parsePorts(url, engine),
     database,
     tls,
     ...omitUndefined({ caFile }),
@@ -173,11 +173,11 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
 }
 
 /** Parses the ports. As in libpq, a single port applies to all hosts, and an omitted port is the default. */
-function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'port' | 'ports'> {
+function parsePorts(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'port' | 'ports'> {
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
   const ports = text.split(',').map((one) => (one === '' ? DEFAULT_DATABASE_PORTS[engine] : Number(one)));
   const [port = DEFAULT_DATABASE_PORTS[engine]] = ports;
-  if (ports.some((one) => !Number.isInteger(one))) throw unknown("the database's address has an invalid port");
+  if (ports.some((one) => !Number.isInteger(one))) throw unknownTargetError("the database's address has an invalid port");
   return ports.every((one) => one === port) ? { port } : { port, ports };
 }
 
@@ -186,23 +186,23 @@ const redisMode = ({ protocol }: URL): DatabaseTlsMode =>
   protocol === 'rediss:' || protocol === 'valkeys:' ? 'verify-full' : 'disable';
 
 function checkRedis(url: URL, { host, tls, database }: Pick<DatabaseAddress, 'host' | 'tls' | 'database'>): void {
-  if (host.startsWith('/')) throw unknown('quorate connects to Redis by TCP, not through a socket');
-  if (!/^[0-9]*$/.test(database)) throw unknown('a Redis database must be a number, not a name');
+  if (host.startsWith('/')) throw unknownTargetError('quorate connects to Redis by TCP, not through a socket');
+  if (!/^[0-9]*$/.test(database)) throw unknownTargetError('a Redis database must be a number, not a name');
   if (tls === 'prefer' || (tls === 'disable' && redisMode(url) !== 'disable'))
-    throw unknown("the database's address does not specify whether to use TLS");
+    throw unknownTargetError("the database's address does not specify whether to use TLS");
 }
 
-function decoded(text: string): string {
+function decodeUrlComponent(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw unknown("the database's address has an invalid % escape");
+    throw unknownTargetError("the database's address has an invalid % escape");
   }
 }
 
-function fromGo(at: string, path: string, query: string): DatabaseAddress {
+function fromGoMysqlDsn(at: string, path: string, query: string): DatabaseAddress {
   // Go's driver decodes the name since version 1.8. Before that, a % in a name was literal.
-  const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decoded(path);
+  const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decodeUrlComponent(path);
   const mode = new URLSearchParams(query).get('tls') ?? 'verify-full';
   const common = { engine: 'mysql', database, tls: GO_MODES[mode] ?? 'verify-full' } as const;
   if (at.startsWith('/')) return { ...common, host: at, port: DEFAULT_DATABASE_PORTS.mysql };
@@ -277,7 +277,7 @@ export async function discoverDatabaseAddress(
       const other = reply.status === 403 ? await diagnoseDatabaseRoleNotGranted(caller, role, { signal }) : undefined;
       throw (
         other ??
-        unknown(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
+        unknownTargetError(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
       );
     }
     if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
@@ -362,16 +362,16 @@ function parseMongodb(url: URL): DatabaseAddress {
   };
   return {
     engine: 'mongodb',
-    host: decoded(url.hostname.replace(/^\[(.*)\]$/, '$1')),
+    host: decodeUrlComponent(url.hostname.replace(/^\[(.*)\]$/, '$1')),
     port: url.port === '' ? 27017 : Number(url.port),
-    database: decoded(url.pathname.replace(/^\//, '')),
+    database: decodeUrlComponent(url.pathname.replace(/^\//, '')),
     tls,
     ...Object.fromEntries(Object.entries(more).filter(([, value]) => value !== null && value !== '')),
   };
 }
 
 /** The plugin's creation statement: `{"db": "admin", "roles": ["readWrite", {"role": "read", "db": "app"}]}`. */
-interface Creation {
+interface MongodbCreationStatement {
   readonly db?: unknown;
   readonly roles?: unknown;
 }
@@ -391,9 +391,9 @@ export function withMongodbAuthSource(target: DatabaseAddress, creation: readonl
   return { ...target, userDatabase: target.userDatabase ?? users, database: isOwn ? target.database : wanted };
 }
 
-function parseCreation(text = ''): Creation {
+function parseCreation(text = ''): MongodbCreationStatement {
   try {
-    return (JSON.parse(text) ?? {}) as Creation;
+    return (JSON.parse(text) ?? {}) as MongodbCreationStatement;
   } catch {
     return {};
   }

@@ -31,14 +31,14 @@ export async function diagnoseCredentialRequestFailure(
     });
   }
   if (isDenied) {
-    const policies = await policiesOf(caller, options);
-    return (await forOthers(policies, role)) ?? denied(mount, role, type !== undefined, policies);
+    const policies = await listTokenPolicies(caller, options);
+    return (await diagnosePoliciesForOtherRoles(policies, role)) ?? noPolicyError(mount, role, type !== undefined, policies);
   }
   return diagnoseMissingRole(caller, at, reply, options.signal ?? new AbortController().signal);
 }
 
 /** Returns the token's policies, or none if it may not look itself up. */
-async function policiesOf(caller: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
+async function listTokenPolicies(caller: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
   const self = await caller.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
   const data = getResponseData(self);
   return [data['policies'], data['identity_policies']]
@@ -55,10 +55,10 @@ export async function diagnoseDatabaseRoleNotGranted(
   role: string,
   options: VaultRequestOptions,
 ): Promise<QuorateError | undefined> {
-  return forOthers(await policiesOf(caller, options), role);
+  return diagnosePoliciesForOtherRoles(await listTokenPolicies(caller, options), role);
 }
 
-async function forOthers(policies: readonly string[], role: string): Promise<QuorateError | undefined> {
+async function diagnosePoliciesForOtherRoles(policies: readonly string[], role: string): Promise<QuorateError | undefined> {
   const { parseRoleFromPolicyName } = await import('./setup/policies.ts');
   const roles = policies.filter((name) => name !== 'default').map(parseRoleFromPolicyName);
   if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;
@@ -67,7 +67,7 @@ async function forOthers(policies: readonly string[], role: string): Promise<Quo
   });
 }
 
-function denied(mount: string, role: string, isThere: boolean, names: readonly string[]): QuorateError {
+function noPolicyError(mount: string, role: string, isThere: boolean, names: readonly string[]): QuorateError {
   const policies = names.length === 0 ? 'of this token' : `of this token (${names.join(', ')})`;
   const rule = `path "${mount}/creds/${role}" { capabilities = ["read"] }`;
   return new QuorateError('denied', `no policy ${policies} allows reading ${mount}/creds/${role}`, {

@@ -56,7 +56,7 @@ export async function issueDatabaseCredentialIdempotently(
   return secret;
 }
 
-interface EndRequest extends KeyedRole, RevokeRetryOptions {
+interface RevokeByKeyRequest extends KeyedRole, RevokeRetryOptions {
   readonly signal: AbortSignal;
   readonly claimWaitMs?: number;
 }
@@ -74,7 +74,7 @@ export interface RevocationByIdempotencyKeyResult extends ConfirmedLeaseRevocati
  */
 export async function revokeByIdempotencyKey(
   caller: VaultSession,
-  request: EndRequest,
+  request: RevokeByKeyRequest,
 ): Promise<RevocationByIdempotencyKeyResult> {
   const key = databaseIdempotencyKey(caller, request);
   const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_LOCK_WAIT_MS, request.signal);

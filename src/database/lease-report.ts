@@ -43,7 +43,7 @@ export interface DatabaseLeaseReport {
 }
 
 /** Reports whether the check confirms the revocation: the login is rejected and no session remains. */
-function isProof({ login, session }: DatabaseRevocationCheck): boolean {
+function confirmsRevocation({ login, session }: DatabaseRevocationCheck): boolean {
   return login === 'refused' && (session === 'ended' || session === 'none');
 }
 
@@ -70,7 +70,7 @@ export function buildDatabaseLeaseReport({ role, active, program, ended, outcome
     expires: new Date(expiresAt).toISOString(),
     proof: { lease: revoked === undefined ? 'unknown' : 'gone', token, ...omitUndefined({ database }) },
     ...omitUndefined({ left }),
-    proved: revoked !== undefined && (database === undefined || isProof(database)),
+    proved: revoked !== undefined && (database === undefined || confirmsRevocation(database)),
   };
 }
 
@@ -93,7 +93,7 @@ export function describeRevocationAtEndOfRun(
 ): RevocationResult {
   const { facts } = leaseReportToRevocationResult({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
   const { database } = receipt.proof;
-  if (database === undefined || isProof(database)) return { state: 'proved', facts, left: [] };
+  if (database === undefined || confirmsRevocation(database)) return { state: 'proved', facts, left: [] };
   const left = [
     `the lease of ${receipt.username} was revoked at the end of the run, but no time was left to verify that in the database`,
     `check in the database that the user ${receipt.username} and its sessions are gone`,
@@ -120,12 +120,12 @@ function describeUnrevokedUser(receipt: DatabaseLeaseReport): readonly string[] 
   const lines = [
     `${ended === undefined ? '' : `the program exited with ${ended}; `}could not confirm that the database user ${username} was removed`,
   ];
-  if (left !== undefined) lines.push(...whyLeft(receipt, left), `then run: quorate db revoke ${lease}`);
-  else if (proof.database !== undefined) lines.push(unproved(proof.database));
+  if (left !== undefined) lines.push(...explainUnrevokedUser(receipt, left), `then run: quorate db revoke ${lease}`);
+  else if (proof.database !== undefined) lines.push(explainFailedDatabaseCheck(proof.database));
   return lines;
 }
 
-function whyLeft(
+function explainUnrevokedUser(
   { username, expires }: DatabaseLeaseReport,
   { why, said, closed, owns }: NonNullable<DatabaseLeaseReport['left']>,
 ): string[] {
@@ -139,7 +139,7 @@ function whyLeft(
     );
     lines.push(
       `the user owns ${places.join('; ')}`,
-      `as a superuser, run in ${owns.map(({ database }) => database).join(', ')}: ${handOver(username)}`,
+      `as a superuser, run in ${owns.map(({ database }) => database).join(', ')}: ${buildReassignOwnedSql(username)}`,
     );
   } else if (why === 'refused') {
     lines.push('have a database administrator remove the user, or the objects that block its removal');
@@ -160,14 +160,14 @@ function whyLeft(
   return lines;
 }
 
-function unproved({ login, session, cause }: NonNullable<DatabaseLeaseReport['proof']['database']>): string {
+function explainFailedDatabaseCheck({ login, session, cause }: NonNullable<DatabaseLeaseReport['proof']['database']>): string {
   if (login === 'accepted') return 'the server revoked the lease, but the user can still log in to the database';
   if (session === 'open') return 'the server revoked the lease, but the user still has open database sessions';
   return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;
 }
 
 /** Returns the SQL that a superuser runs in each database to take over the user's objects. */
-function handOver(username: string): string {
+function buildReassignOwnedSql(username: string): string {
   const user = createIdentifierQuoter('postgresql')(username);
   return `REASSIGN OWNED BY ${user} TO CURRENT_USER; DROP OWNED BY ${user};`;
 }

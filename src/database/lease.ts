@@ -28,7 +28,7 @@ export interface DatabaseCredential {
   readonly lease: Lease;
 }
 
-const LOST_HINT =
+const LOST_RESPONSE_HINT =
   'Find it with quorate db leases and revoke it with quorate db revoke. With --idempotency-key, the next run revokes it.';
 
 /**
@@ -43,7 +43,7 @@ export async function issueDatabaseCredential(
   options: VaultRequestOptions = {},
 ): Promise<DatabaseCredential> {
   const path = `${mount}/creds/${role}`;
-  const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_HINT }, options);
+  const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_RESPONSE_HINT }, options);
   if (reply.status !== 200) {
     const { diagnoseCredentialRequestFailure } = await import('./diagnose-credential-failure.ts');
     throw (
@@ -62,7 +62,7 @@ export async function issueDatabaseCredential(
 function issueError(role: string, path: string, reply: VaultResponse): QuorateError {
   const text = reply.errors.join('; ');
   if (reply.status >= 500 && reply.status !== 503) {
-    if (READ_ONLY.test(text)) {
+    if (READ_ONLY_PATTERN.test(text)) {
       return databaseEngineError(
         `GET ${path}`,
         reply,
@@ -72,14 +72,14 @@ function issueError(role: string, path: string, reply: VaultResponse): QuorateEr
     if (isDatabaseUnreachable(reply)) {
       return new QuorateError('database-unreachable', `the server cannot reach the database of ${role}: ${text}`, {
         hint: isDatabaseAuthFailure(reply)
-          ? ACCOUNT_REFUSED
+          ? ACCOUNT_REJECTED_HINT
           : 'Nothing was issued. Make the database reachable, then try again.',
       });
     }
     return databaseEngineError(
       `GET ${path}`,
       reply,
-      REDIS_NAME.test(text) ? SPACE_IN_NAME_HINT : NO_GROUP.test(text) ? GROUP : STATEMENTS,
+      SPACE_IN_NAME_PATTERN.test(text) ? SPACE_IN_NAME_HINT : MISSING_GROUP_PATTERN.test(text) ? MISSING_GROUP_HINT : STATEMENTS_FAILED_HINT,
     );
   }
   return databaseEngineError(`GET ${path}`, reply);
@@ -93,21 +93,21 @@ export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (reply, id) 
   });
 };
 
-const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
+const STATEMENTS_FAILED_HINT = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's error when the group that a role inherits its privileges from does not exist. */
-const NO_GROUP = /\(SQLSTATE 42704\)/;
-const GROUP =
+const MISSING_GROUP_PATTERN = /\(SQLSTATE 42704\)/;
+const MISSING_GROUP_HINT =
   "Create the database group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
-const ACCOUNT_REFUSED =
+const ACCOUNT_REJECTED_HINT =
   'Nothing was issued. The database rejects the account that Vault connects with. Check that the account exists, with the password in admin-password-file; quorate db setup FILE --new-password sends that password to Vault.';
 
 /** Redis allows no spaces in user names, and its plugin builds them from the token's display name (OpenBao 2.7.2). */
-const REDIS_NAME = /Usernames can't contain spaces/;
+const SPACE_IN_NAME_PATTERN = /Usernames can't contain spaces/;
 const SPACE_IN_NAME_HINT =
   "Redis does not allow spaces in user names, and the token's display name contains one. Use quorate db exec, or set the auth role's user-claim to another JWT claim.";
 
 /** Errors of a read-only database: PostgreSQL's SQLSTATE, MySQL's and MariaDB's codes, and a MongoDB secondary. */
-const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
+const READ_ONLY_PATTERN = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
 
 /** Reports whether the response contains a driver's error for an unreachable database. */
 function isDatabaseUnreachable({ errors }: VaultResponse): boolean {
@@ -134,10 +134,10 @@ export async function listDatabaseLeases(
   options: VaultRequestOptions,
 ): Promise<readonly DatabaseLeaseSummary[]> {
   const base = `${mount}/creds`;
-  const wanted = roles.length > 0 ? roles : (await keysOf(caller, base, options)).map((key) => key.replace(/\/$/, ''));
+  const wanted = roles.length > 0 ? roles : (await listLeaseKeys(caller, base, options)).map((key) => key.replace(/\/$/, ''));
   const found: DatabaseLeaseSummary[] = [];
   for (const role of wanted) {
-    const keys = await keysOf(caller, `${base}/${role}`, options);
+    const keys = await listLeaseKeys(caller, `${base}/${role}`, options);
     const states = await mapConcurrent(keys, MAX_CONCURRENT_LOOKUPS, (key) =>
       lookUpLease(caller, `${mount}/creds/${role}/${key}`, options),
     );
@@ -146,7 +146,7 @@ export async function listDatabaseLeases(
   return found.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
 }
 
-async function keysOf(caller: VaultSession, prefix: string, options: VaultRequestOptions): Promise<readonly string[]> {
+async function listLeaseKeys(caller: VaultSession, prefix: string, options: VaultRequestOptions): Promise<readonly string[]> {
   const [method, path] = apiCall('listLeases', { prefix });
   const reply = await caller.request(method, path, undefined, options);
   if (reply.status === 404) return [];
@@ -175,12 +175,12 @@ export async function revokeDatabaseLease(
     'lease-unrevoked',
     `could not confirm that the lease ${id} is revoked: ${outcome.error.message}`,
     {
-      hint: HINTS[outcome.why],
+      hint: REVOCATION_FAILURE_HINTS[outcome.why],
     },
   );
 }
 
-const HINTS: Readonly<Record<LeaseRevocationFailure['why'], string>> = {
+const REVOCATION_FAILURE_HINTS: Readonly<Record<LeaseRevocationFailure['why'], string>> = {
   refused: 'Have a database administrator remove the objects that block the revocation, then run quorate db revoke.',
   denied: 'Use a token that may update sys/leases/revoke, such as one from an auth role that quorate db setup created.',
   late: 'The server keeps retrying for some minutes. Check the lease with quorate db leases, and revoke it with quorate db revoke.',

@@ -53,7 +53,7 @@ interface Operation {
   readonly effectiveUsers?: readonly { readonly user: string; readonly db: string }[];
 }
 
-const OPERATIONS = JSON.stringify({
+const CURRENT_OP_COMMAND = JSON.stringify({
   aggregate: 1,
   pipeline: [{ $currentOp: { allUsers: true, idleConnections: true } }],
   cursor: { batchSize: 100_000 },
@@ -66,7 +66,7 @@ const OPERATIONS = JSON.stringify({
 export async function listMongodbSessions(
   session: DatabaseSession,
 ): Promise<readonly { readonly id: string; readonly user: string; readonly from: string }[]> {
-  const [row = {}] = await session.query(OPERATIONS);
+  const [row = {}] = await session.query(CURRENT_OP_COMMAND);
   const { firstBatch: operations } = row['cursor'] as { readonly firstBatch: readonly Operation[] };
   return operations.flatMap(({ connectionId, client, effectiveUsers = [] }) => {
     const user = effectiveUsers.find(({ db }) => db === 'admin')?.user;

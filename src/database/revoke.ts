@@ -8,7 +8,7 @@ import type { DatabaseCredential } from './lease.ts';
 import type {
   DatabaseRevocationCheck,
   OwnedDatabaseObjects,
-  DatabaseUserLockoutSession,
+  DynamicUserSession,
 } from './verify-user-revoked.ts';
 
 /** A database that quorate can log in to. */
@@ -69,14 +69,14 @@ export async function revokeDatabaseUser(
       owns: isBlocked ? await findObjects(active, request) : owns,
     };
   }
-  const database = prove && disabled !== undefined ? await askDatabase(disabled) : undefined;
+  const database = prove && disabled !== undefined ? await checkRevocationInDatabase(disabled) : undefined;
   if (!prove) await disabled?.session?.close();
   const token = await active.release(isLast && left === undefined);
   return { revoked: 'at' in outcome ? outcome : undefined, token, database, left };
 }
 
 interface DisabledUser {
-  readonly session?: DatabaseUserLockoutSession;
+  readonly session?: DynamicUserSession;
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
   /** The reason why there is no session. */
@@ -90,12 +90,12 @@ async function disableUser(
 ): Promise<DisabledUser> {
   const at = await place();
   if (at === undefined) return { closed: false, owns: [] };
-  const [{ openUserLockoutSession }, databases] = await Promise.all([
+  const [{ openSessionToDisableUser }, databases] = await Promise.all([
     import('./verify-user-revoked.ts'),
     at.databases(),
   ]);
   try {
-    const session = await retry(() => openUserLockoutSession(databases, at.target, credential), {
+    const session = await retry(() => openSessionToDisableUser(databases, at.target, credential), {
       // While the database restarts, the server cannot revoke anything there either.
       timeoutMs: prove ? Math.min(timeoutMs, DATABASE_WAIT_MS) : 0,
       firstDelayMs: 200,
@@ -112,7 +112,7 @@ async function disableUser(
   }
 }
 
-async function askDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseRevocationCheck> {
+async function checkRevocationInDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseRevocationCheck> {
   if (session !== undefined) return session.ask();
   // The program may have disabled the user itself.
   return closed

@@ -6,8 +6,8 @@ import type { VaultTokenSession } from '../vault/auth/token-lifecycle.ts';
 /** An authenticated Vault session, as used by the database code. */
 export type VaultSession = VaultTokenSession;
 
-const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
+const NO_POLICY_HINT = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 
 /** Returns the error for a failed request whose status has no special meaning. See `serverRefusal`. */
 export const databaseEngineError = (asked: string, reply: VaultResponse, hint?: string): QuorateError =>
-  serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY : undefined));
+  serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY_HINT : undefined));

@@ -50,7 +50,7 @@ export async function openDatabaseSessionMonitor(
   return {
     async ask() {
       try {
-        const open = session === undefined ? without : await stateOf(session, ALIVE[target.engine]);
+        const open = session === undefined ? without : await pollSessionState(session, LIVENESS_QUERIES[target.engine]);
         return { session: open, login: (await testDatabaseLogin(logIn)).login };
       } finally {
         password.wipe();
@@ -64,7 +64,7 @@ export async function openDatabaseSessionMonitor(
  * Queries that test whether a session is still open. MongoDB keeps the connection but deauthenticates it, so its query
  * needs authentication.
  */
-const ALIVE: Readonly<Record<DatabaseEngine, string>> = {
+const LIVENESS_QUERIES: Readonly<Record<DatabaseEngine, string>> = {
   postgresql: 'SELECT 1',
   mysql: 'SELECT 1',
   redis: 'PING',
@@ -72,7 +72,7 @@ const ALIVE: Readonly<Record<DatabaseEngine, string>> = {
 };
 
 /** Returns a session's state. Polls several times, because a session ends shortly after it is told to terminate. */
-async function stateOf(session: DatabaseSession, question: string): Promise<DatabaseRevocationCheck['session']> {
+async function pollSessionState(session: DatabaseSession, question: string): Promise<DatabaseRevocationCheck['session']> {
   for (let tries = 1; tries <= MAX_SESSION_CHECKS; tries += 1) {
     try {
       await session.query(question);
@@ -105,7 +105,7 @@ const SESSION_TRIES = 10;
 const SESSION_POLL_INTERVAL_MS = 100;
 
 /** A session of the dynamic user, with which the user disables itself and checks what remains after the revocation. */
-export interface DatabaseUserLockoutSession {
+export interface DynamicUserSession {
   /**
    * Disables the user's password and terminates its other sessions, so that a program that keeps reconnecting gets no
    * new session during the revocation.
@@ -133,7 +133,7 @@ export async function openAndTestDatabaseSession(
     statementTimeout: STATEMENT_TIMEOUT_MS,
   });
   try {
-    await session.query(ALIVE[target.engine]);
+    await session.query(LIVENESS_QUERIES[target.engine]);
     return session;
   } catch (error) {
     await session.close();
@@ -145,11 +145,11 @@ export async function openAndTestDatabaseSession(
  * Logs in as the dynamic user.
  * @throws QuorateError as `DatabaseConnector.open`.
  */
-export async function openUserLockoutSession(
+export async function openSessionToDisableUser(
   databases: DatabaseConnector,
   target: DatabaseAddress,
   credential: DatabaseCredential,
-): Promise<DatabaseUserLockoutSession> {
+): Promise<DynamicUserSession> {
   const { engine } = target;
   const session = await openAndTestDatabaseSession(databases, target, credential);
   const password = credential.password.clone();
@@ -163,7 +163,7 @@ export async function openUserLockoutSession(
       const count = await countOtherSessions(session, engine);
       if (count === 0 || tries === SESSION_TRIES) return count;
       // A terminated session takes a moment to end, and one that was still logging in appears only now.
-      await endOthers(session, engine);
+      await terminateOtherSessions(session, engine);
       await pause(SESSION_POLL_INTERVAL_MS);
     }
   };
@@ -173,7 +173,7 @@ export async function openUserLockoutSession(
     async closeLogin() {
       try {
         const isClosed = await dropPassword(session, engine, `${randomBytes(24).toString('base64url')}-aA1`);
-        await endOthers(session, engine);
+        await terminateOtherSessions(session, engine);
         isLoginClosed = (await others()) === 0 && isClosed;
       } catch {
         isLoginClosed = false;
@@ -183,8 +183,8 @@ export async function openUserLockoutSession(
     owned: () => findOwnedObjects({ databases, target, session, as: credential }, credential.username).catch(() => []),
     async ask() {
       try {
-        const { session: left, cause } = await sessionsLeft(others);
-        await endSelf(session, engine).catch(() => undefined);
+        const { session: left, cause } = await checkRemainingSessions(others);
+        await terminateOwnSession(session, engine).catch(() => undefined);
         const login = await testDatabaseLogin(() =>
           openAndTestDatabaseSession(databases, target, { ...credential, password }),
         );
@@ -203,7 +203,7 @@ export async function openUserLockoutSession(
 type State = Pick<DatabaseRevocationCheck, 'session' | 'cause'>;
 
 /** Returns the state of the user's sessions. The revocation may have terminated this session too, or left it open. */
-async function sessionsLeft(others: () => Promise<number | undefined>): Promise<State> {
+async function checkRemainingSessions(others: () => Promise<number | undefined>): Promise<State> {
   try {
     return { session: (await others()) === 0 ? 'none' : 'open' };
   } catch (error) {
@@ -220,22 +220,22 @@ async function sessionsLeft(others: () => Promise<number | undefined>): Promise<
  */
 
 /** A SQL condition for the current user's other sessions, which works even after its role is dropped. */
-const PG_OTHERS =
+const PG_OTHER_SESSIONS_SQL =
   'usesysid = (SELECT usesysid FROM pg_stat_activity WHERE pid = pg_backend_pid()) AND pid <> pg_backend_pid()';
 
 /** Wraps SQL to run as the user itself. While acting as its group, a role has no privileges over itself. */
-const pgAsItself = (what: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; ${what} END $$`;
+const wrapAsSessionUser = (what: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; ${what} END $$`;
 
 /**
  * A SQL condition for the current user's other sessions. The host follows the last @. Other users' sessions are visible
  * only with PROCESS.
  */
-const MYSQL_OTHERS =
+const MYSQL_OTHER_SESSIONS_SQL =
   "user = LEFT(USER(), CHAR_LENGTH(USER()) - CHAR_LENGTH(SUBSTRING_INDEX(USER(), '@', -1)) - 1) AND id <> CONNECTION_ID()";
 
-const COUNTS: Readonly<Partial<Record<DatabaseEngine, string>>> = {
-  postgresql: `SELECT count(*) AS others FROM pg_stat_activity WHERE ${PG_OTHERS}`,
-  mysql: `SELECT count(*) AS others FROM information_schema.processlist WHERE ${MYSQL_OTHERS}`,
+const COUNT_SESSIONS_SQL: Readonly<Partial<Record<DatabaseEngine, string>>> = {
+  postgresql: `SELECT count(*) AS others FROM pg_stat_activity WHERE ${PG_OTHER_SESSIONS_SQL}`,
+  mysql: `SELECT count(*) AS others FROM information_schema.processlist WHERE ${MYSQL_OTHER_SESSIONS_SQL}`,
 };
 
 /**
@@ -243,7 +243,7 @@ const COUNTS: Readonly<Partial<Record<DatabaseEngine, string>>> = {
  * @throws as `DatabaseSession.query`, if this session has ended.
  */
 export async function countOtherSessions(session: DatabaseSession, engine: DatabaseEngine): Promise<number> {
-  const [row] = await session.query(COUNTS[engine] ?? ALIVE[engine]);
+  const [row] = await session.query(COUNT_SESSIONS_SQL[engine] ?? LIVENESS_QUERIES[engine]);
   return Number(row?.['others'] ?? 0);
 }
 
@@ -251,11 +251,11 @@ export async function countOtherSessions(session: DatabaseSession, engine: Datab
  * Terminates the user's other sessions.
  * @throws as `DatabaseSession.query`.
  */
-async function endOthers(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
+async function terminateOtherSessions(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') {
-    await session.query(pgAsItself(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHERS};`));
+    await session.query(wrapAsSessionUser(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHER_SESSIONS_SQL};`));
   } else if (engine === 'mysql') {
-    const rows = await session.query(`SELECT id FROM information_schema.processlist WHERE ${MYSQL_OTHERS}`);
+    const rows = await session.query(`SELECT id FROM information_schema.processlist WHERE ${MYSQL_OTHER_SESSIONS_SQL}`);
     // A session may already have ended.
     for (const { id } of rows) await session.query(`KILL ${BigInt(String(id)).toString()}`).catch(() => undefined);
   }
@@ -266,8 +266,8 @@ async function endOthers(session: DatabaseSession, engine: DatabaseEngine): Prom
  * the next login.
  * @throws as `DatabaseSession.query` on a lost connection.
  */
-async function endSelf(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
-  if (engine === 'postgresql') await session.query(pgAsItself('PERFORM pg_terminate_backend(pg_backend_pid());'));
+async function terminateOwnSession(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
+  if (engine === 'postgresql') await session.query(wrapAsSessionUser('PERFORM pg_terminate_backend(pg_backend_pid());'));
 }
 
 /**
@@ -277,7 +277,7 @@ async function endSelf(session: DatabaseSession, engine: DatabaseEngine): Promis
  */
 async function dropPassword(session: DatabaseSession, engine: DatabaseEngine, random: string): Promise<boolean> {
   if (engine === 'postgresql') {
-    await session.query(pgAsItself("EXECUTE format('ALTER ROLE %I PASSWORD NULL', session_user);"));
+    await session.query(wrapAsSessionUser("EXECUTE format('ALTER ROLE %I PASSWORD NULL', session_user);"));
   } else if (engine === 'mysql') {
     // MySQL takes the password, and MariaDB its hash. In both, an account without a password would accept logins.
     await session.query('SET PASSWORD = /*M! PASSWORD( */ ? /*M! ) */', [random]);
@@ -295,10 +295,10 @@ export interface OwnedDatabaseObjects {
 }
 
 const MAX_LISTED_OBJECTS = 5;
-const ITS = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
+const USER_DEPENDENCIES_SQL = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
 
 /** An open database session, with the credential to open further ones. */
-interface Asking {
+interface DatabaseAccess {
   readonly databases: DatabaseConnector;
   readonly target: DatabaseAddress;
   readonly session: DatabaseSession;
@@ -311,22 +311,22 @@ interface Asking {
  * @throws as `DatabaseSession.query`.
  */
 export async function findOwnedObjects(
-  { databases, target, session, as }: Asking,
+  { databases, target, session, as }: DatabaseAccess,
   username: string,
 ): Promise<readonly OwnedDatabaseObjects[]> {
   if (target.engine !== 'postgresql') return [];
   const rows = await session.query(
-    `SELECT DISTINCT datname AS name, datname = current_database() AS here FROM pg_shdepend JOIN pg_database d ON d.oid = dbid WHERE ${ITS} ORDER BY 1`,
+    `SELECT DISTINCT datname AS name, datname = current_database() AS here FROM pg_shdepend JOIN pg_database d ON d.oid = dbid WHERE ${USER_DEPENDENCIES_SQL} ORDER BY 1`,
     [username],
   );
   return Promise.all(
     rows.map(async ({ name, here }) => {
       const database = String(name);
-      if (here === true) return { database, objects: await describe(session, username) };
+      if (here === true) return { database, objects: await describeOwnedObjects(session, username) };
       try {
         const there = await databases.open({ ...target, database }, as.username, as.password);
         try {
-          return { database, objects: await describe(there, username) };
+          return { database, objects: await describeOwnedObjects(there, username) };
         } finally {
           await there.close();
         }
@@ -337,9 +337,9 @@ export async function findOwnedObjects(
   );
 }
 
-async function describe(session: DatabaseSession, username: string): Promise<readonly string[]> {
+async function describeOwnedObjects(session: DatabaseSession, username: string): Promise<readonly string[]> {
   const rows = await session.query(
-    `SELECT pg_describe_object(classid, objid, objsubid) AS what FROM pg_shdepend WHERE ${ITS} AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY deptype DESC, 1 LIMIT ${MAX_LISTED_OBJECTS}`,
+    `SELECT pg_describe_object(classid, objid, objsubid) AS what FROM pg_shdepend WHERE ${USER_DEPENDENCIES_SQL} AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY deptype DESC, 1 LIMIT ${MAX_LISTED_OBJECTS}`,
     [username],
   );
   return rows.map(({ what }) => String(what));

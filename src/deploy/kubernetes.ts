@@ -78,7 +78,7 @@ export function buildMpcNodeKubernetesManifests(
         ports: [{ name: 'mpc', port: options.port }],
       },
     },
-    statefulSet(deployment, options, metadata),
+    buildStatefulSet(deployment, options, metadata),
     {
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
@@ -86,7 +86,7 @@ export function buildMpcNodeKubernetesManifests(
       // Kubernetes does not know how many other nodes are available, so operators decide when to evict this one.
       spec: { maxUnavailable: 0, unhealthyPodEvictionPolicy: 'AlwaysAllow', selector: { matchLabels: labels } },
     },
-    ...networkPolicies(others, options, metadata),
+    ...buildNetworkPolicies(others, options, metadata),
   ];
 }
 
@@ -104,7 +104,7 @@ function buildProbes({
   };
 }
 
-function statefulSet(
+function buildStatefulSet(
   deployment: MpcNodeDeployment,
   options: KubernetesOptions,
   metadata: ResourceMetadata,
@@ -254,14 +254,14 @@ interface ResourceMetadata {
 }
 
 /** Builds a default-deny policy, and a policy that allows the node its Vault server, DNS and the other nodes. */
-function networkPolicies(
+function buildNetworkPolicies(
   others: readonly MpcNodeDeployment[],
   { port, server, elsewhere, dns }: NodeNetworkOptions,
   metadata: ResourceMetadata,
 ): readonly NetworkPolicy[] {
   const peers = others.flatMap((other): NetworkPolicyPeer[] => {
     const networks = elsewhere.get(other.node);
-    return networks === undefined ? [buildPodPeer(other)] : blocks(networks);
+    return networks === undefined ? [buildPodPeer(other)] : toIpBlocks(networks);
   });
   const tcp = (number: number): { protocol: string; port: number } => ({ protocol: 'TCP', port: number });
   const kind = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' } as const;
@@ -279,7 +279,7 @@ function networkPolicies(
         policyTypes: ['Ingress', 'Egress'],
         ingress: [{ from: peers, ports: [tcp(port)] }],
         egress: [
-          { to: blocks(server.networks), ports: server.ports.map(tcp) },
+          { to: toIpBlocks(server.networks), ports: server.ports.map(tcp) },
           { to: peers, ports: [tcp(port)] },
           {
             to: [
@@ -287,7 +287,7 @@ function networkPolicies(
                 namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'kube-system' } },
                 podSelector: { matchLabels: { 'k8s-app': 'kube-dns' } },
               },
-              ...blocks([NODE_LOCAL_DNS, ...dns]),
+              ...toIpBlocks([NODE_LOCAL_DNS, ...dns]),
             ],
             ports: [{ protocol: 'UDP', port: 53 }, tcp(53)],
           },
@@ -305,6 +305,6 @@ function buildPodPeer(other: MpcNodeDeployment): NetworkPolicyPeer {
   };
 }
 
-function blocks(networks: readonly string[]): NetworkPolicyPeer[] {
+function toIpBlocks(networks: readonly string[]): NetworkPolicyPeer[] {
   return networks.map((cidr) => ({ ipBlock: { cidr } }));
 }

@@ -90,7 +90,7 @@ export function renderMpcNodeSystemdUnit(
     'LoadCredential=ca.pem:/etc/quorate/ca.pem',
     ...CREDENTIAL_DIRECTIVES,
     ...environmentLines({ ...environment, BAO_CACERT: '%d/ca.pem' }),
-    startLine(command),
+    renderExecStart(command),
     ...(reload === undefined ? [] : [`ExecReload=/bin/kill -s ${reload.slice('SIG'.length)} $MAINPID`]),
     '',
     ...SYSTEMD_HARDENING_DIRECTIVES,
@@ -139,7 +139,7 @@ export function renderTlsRenewalUnit(deployment: MpcNodeDeployment, quorate: str
     ...TLS_DIRECTIVES,
     ...CREDENTIAL_DIRECTIVES,
     ...environmentLines({ ...buildMpcNodeEnvironmentVariables(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
-    startLine([quorate, 'node', 'tls', wallet, '--output', NODE_TLS_FOLDER]),
+    renderExecStart([quorate, 'node', 'tls', wallet, '--output', NODE_TLS_FOLDER]),
     ...(reloads
       ? [
           '# Runs as root: reloads the program, if it is running.',
@@ -175,7 +175,7 @@ function environmentLines(environment: Readonly<Record<string, string>>): readon
   );
 }
 
-function startLine(command: readonly string[]): string {
+function renderExecStart(command: readonly string[]): string {
   return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoteSystemdArgument(word))).join(' ')}`;
 }
 

@@ -24,7 +24,7 @@ const MIN_PREFIX_BITS = { 4: 8, 6: 19 } as const;
  */
 export function parseBlocklist(text: string): ParsedBlocklist {
   const isJson = /^\s*(?:[[{]|null\s*$)/.test(text);
-  const words = isJson ? decisions(text) : lines(text);
+  const words = isJson ? parseCrowdsecBans(text) : parseLineEntries(text);
   const networks = new Set<string>();
   const tooWide: string[] = [];
   let [strange, addresses] = [0, 0];
@@ -49,7 +49,7 @@ export function parseBlocklist(text: string): ParsedBlocklist {
   };
 }
 
-function lines(text: string): string[] {
+function parseLineEntries(text: string): string[] {
   return text.split(/\r\n|\n|\r/).flatMap((line) => {
     const [word = ''] = line.trim().split(/[\s#;,]/);
     return word === '' ? [] : [word];
@@ -57,27 +57,27 @@ function lines(text: string): string[] {
 }
 
 /** A placeholder for JSON that is not a decision. It is not an address, so it counts as an invalid entry. */
-const UNKNOWN = ['unknown'];
+const INVALID_ENTRY = ['unknown'];
 
 /**
  * Extracts the banned addresses. Decisions are either in a plain list or nested in their alerts. If there are none,
  * `cscli` 1.4.6 prints `null`.
  */
-function decisions(text: string): readonly string[] {
+function parseCrowdsecBans(text: string): readonly string[] {
   let found: unknown;
   try {
     found = JSON.parse(text);
   } catch {
-    return UNKNOWN;
+    return INVALID_ENTRY;
   }
   const within = (value: unknown): readonly string[] => {
     if (value === null) return [];
     if (Array.isArray(value)) return value.flatMap(within);
-    if (!isRecord(value)) return UNKNOWN;
+    if (!isRecord(value)) return INVALID_ENTRY;
     if ('decisions' in value) return within(value['decisions']);
     const { value: address, scope, type } = value;
     // An API error is not a decision, and must not empty the blocklist.
-    if (typeof address !== 'string' || typeof scope !== 'string') return UNKNOWN;
+    if (typeof address !== 'string' || typeof scope !== 'string') return INVALID_ENTRY;
     return type === 'ban' && /^(?:ip|range)$/i.test(scope) ? [address] : [];
   };
   return within(found);

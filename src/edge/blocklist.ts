@@ -3,7 +3,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../core/diagnostic-finding.ts';
 import { formatDuration } from '../core/duration.ts';
 import { formatCount } from '../core/text-layout.ts';
@@ -42,7 +42,7 @@ export async function refreshBlocklists(
   const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
-    const about = createCheckIdForObject('list', name);
+    const about = createNamedCheckId('list', name);
     const last = before.get(name) ?? [];
     const keep = (why: string): void => {
       refused.set(name, last);

@@ -47,7 +47,7 @@ export interface PemKeyPair {
 type TlsProbeResult = 'greets' | 'closes' | 'silent';
 
 /** Requests only public data, so the server's identity need not be verified. */
-const REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConnection: close\r\n\r\n';
+const SEAL_STATUS_REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConnection: close\r\n\r\n';
 
 /**
  * Tests whether a server completes a TLS handshake, or closes the connection as the edge does for blocked clients.
@@ -90,7 +90,7 @@ export function probeTlsHandshake(
       const secured = connectTls({ socket, rejectUnauthorized: false, ...identity });
       watch(secured);
       secured.once('secureConnect', () => {
-        if (asks) secured.write(REQUEST);
+        if (asks) secured.write(SEAL_STATUS_REQUEST);
         else end('greets');
       });
       secured.once('data', () => {

@@ -34,12 +34,12 @@ export function renderMtlsFrontend(
     '  timeout http-request 10s',
     `  bind ${formatHostPort(listen, clients.port)} ssl crt ${clients.certificate} ca-file ${clients.authority} verify required ssl-min-ver TLSv1.2 alpn http/1.1`,
     ...guards,
-    `  ${refuse(400, HAPROXY_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
+    `  ${renderErrorResponseRule(400, HAPROXY_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
     ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
     ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
-    `  ${refuse(403, HAPROXY_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
+    `  ${renderErrorResponseRule(403, HAPROXY_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
     // HAProxy's default 503 is an HTML page, which a booting node would treat as a permanent error.
-    `  ${refuse(503, HAPROXY_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
+    `  ${renderErrorResponseRule(503, HAPROXY_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
     "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
     '  http-request set-header X-Forwarded-For %[src]',
@@ -87,7 +87,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
     `  stick-table type ${type} size 200k expire 10m store http_req_rate(60s)`,
     '',
   ];
-  const tooMany = (text: string): string => `${refuse(429, text)} hdr Retry-After 5`;
+  const tooMany = (text: string): string => `${renderErrorResponseRule(429, text)} hdr Retry-After 5`;
   return {
     tables: [
       '# Requests in a minute, by client certificate and by address.',
@@ -123,7 +123,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
 }
 
 /** Returns a rule that responds in Vault's error format, so that Vault clients show the text. */
-const refuse = (status: number, text: string): string =>
+const renderErrorResponseRule = (status: number, text: string): string =>
   `http-request return status ${status} content-type application/json string '{"errors":["${text}"]}'`;
 
 const matchPath = (path: string): string =>

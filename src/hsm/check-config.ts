@@ -56,7 +56,7 @@ function findSettingsSource(
 
 type SettingFinding = Finding & Pick<SealSettingProblem, 'missingSetting'>;
 
-const BUILT_IN = new Set([
+const BUILT_IN_SEAL_TYPES = new Set([
   ...['shamir', 'static', 'transit', 'awskms', 'azurekeyvault', 'gcpckms', 'ocikms', 'alicloudkms', 'kmip'],
 ]);
 
@@ -99,7 +99,7 @@ export function checkSealConfig(
   const found: ConfiguredHsmSeal[] = [];
   for (const seal of [...(server === 'vault' ? active : active.slice(0, 1)), ...left]) {
     const plugin = config.plugins.findLast(({ name }) => name === seal.type);
-    if (plugin === undefined && BUILT_IN.has(seal.type)) {
+    if (plugin === undefined && BUILT_IN_SEAL_TYPES.has(seal.type)) {
       findings.push(okFinding('seal', `seal "${seal.type}" does not use an HSM through PKCS#11`));
       continue;
     }
@@ -107,9 +107,9 @@ export function checkSealConfig(
     const own = [
       ...checkStanzaSyntax(seal, server),
       ...(seal.type === QUORATE_KMS_SEAL_TYPE ? checkUnusedKeyLabel(seal) : []),
-      ...(isKnown ? [] : pluginFindings(config, seal, plugin, server)),
-      ...settingFindings({ seal, plugin }, server, known).map((one) =>
-        isEnvironmentKnown ? one : orInEnvironment(one, seal, server),
+      ...(isKnown ? [] : checkPluginStanza(config, seal, plugin, server)),
+      ...checkSealSettings({ seal, plugin }, server, known).map((one) =>
+        isEnvironmentKnown ? one : downgradeMissingSetting(one, seal, server),
       ),
     ];
     findings.push(...own, ...(hasErrorFinding(own) ? [] : [okFinding('seal', `seal "${seal.type}" (${seal.place})`)]));
@@ -143,7 +143,7 @@ function checkStanzaSyntax(
   ];
 }
 
-function pluginFindings(
+function checkPluginStanza(
   { pluginDirectory, plugins }: ServerConfig,
   { type, place }: ParsedSealStanza,
   plugin: PluginStanza | undefined,
@@ -213,10 +213,10 @@ function pluginFindings(
   return findings;
 }
 
-function settingFindings(found: ConfiguredHsmSeal, server: ServerVariant, known: Environment): SettingFinding[] {
+function checkSealSettings(found: ConfiguredHsmSeal, server: ServerVariant, known: Environment): SettingFinding[] {
   const { type, place } = found.seal;
   if (type === 'pkcs11') {
-    const findings = serverSealFindings(found.seal, server);
+    const findings = checkPkcs11Settings(found.seal, server);
     if (findings.length > 0) return findings;
   }
   const source = findSettingsSource(found, server, known);
@@ -224,7 +224,7 @@ function settingFindings(found: ConfiguredHsmSeal, server: ServerVariant, known:
   return problems.map(({ message, ...rest }) => ({ ...errorFinding('seal', `${message} (${place})`), ...rest }));
 }
 
-function serverSealFindings(seal: ParsedSealStanza, server: ServerVariant): SettingFinding[] {
+function checkPkcs11Settings(seal: ParsedSealStanza, server: ServerVariant): SettingFinding[] {
   const { settings, place } = seal;
   const reportMissing = (missingSetting: string, detail = ''): SettingFinding => ({
     ...errorFinding('seal', `${missingSetting} is missing${detail} (${place})`),
@@ -248,7 +248,7 @@ function serverSealFindings(seal: ParsedSealStanza, server: ServerVariant): Sett
   ];
 }
 
-function orInEnvironment(
+function downgradeMissingSetting(
   { missingSetting, ...finding }: SettingFinding,
   seal: ParsedSealStanza,
   server: ServerVariant,

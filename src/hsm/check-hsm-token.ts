@@ -11,7 +11,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
   type DiagnosticCheckId,
 } from '../core/diagnostic-finding.ts';
 import { checkPinLockout } from './login.ts';
@@ -44,7 +44,7 @@ export async function checkHsmTokenForSeal(
   tools: HsmTokenCheckOptions,
   own?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
-  const about = createCheckIdForObject('token', settings.name);
+  const about = createNamedCheckId('token', settings.name);
   const findings: Finding[] = [];
   try {
     findings.push(...(await checkFileReadable('library', settings.lib, tools)));
@@ -163,7 +163,7 @@ async function checkSealKey(
   try {
     return await library.withSession(token, {}, async (session) => {
       const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
-      const about = createCheckIdForObject('key', key.label);
+      const about = createNamedCheckId('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
         .map(({ text }) => warningFinding(about, text));
@@ -197,11 +197,11 @@ async function checkUntestableKey(
   key: EvaluatedHsmKey,
   { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
-  const about = createCheckIdForObject('key', key.label);
+  const about = createNamedCheckId('key', key.label);
   const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
   const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
   const findings = unfit.length > 0 ? unfit : [there];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findHsmKey(session, hmacKey);
-  return [...findings, okFinding(createCheckIdForObject('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+  return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

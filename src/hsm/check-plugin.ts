@@ -17,14 +17,14 @@ const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 const PLUGIN_LOG_CHECK = { code: 'plugin-log', subject: 'plugin log' };
 
 /** Options for starting a plugin. */
-interface PluginStart {
+interface PluginRunContext {
   /** See `buildPluginEnvironment`. */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The user to run the plugin as, if quorate runs as root. */
   readonly user: VaultServerUnixUser | undefined;
 }
 
-const OTHERS_WRITE = 0o022;
+const GROUP_OR_WORLD_WRITE_BITS = 0o022;
 const PLUGIN_TIMEOUT_MS = 60_000;
 
 /** Checks the plugin's folder and file as the server does before a launch. Does not start the plugin. */
@@ -63,7 +63,7 @@ export async function checkPluginFile(
     [folder, around],
     [path, file],
   ] as const) {
-    if ((one.mode & OTHERS_WRITE) !== 0) {
+    if ((one.mode & GROUP_OR_WORLD_WRITE_BITS) !== 0) {
       findings.push(errorFinding('plugin', `${name} is writable by users other than its owner`, `chmod go-w ${name}`));
     }
     if (user !== undefined && one.uid === user.uid && user.uid !== 0) {
@@ -107,7 +107,7 @@ export interface PluginTestOptions {
 export async function testKmsPlugin(
   { seal, plugin }: ConfiguredHsmSeal,
   folder: string,
-  { env, user }: PluginStart,
+  { env, user }: PluginRunContext,
   { encrypts, stored }: PluginTestOptions,
 ): Promise<readonly Finding[]> {
   if (plugin?.command === undefined || (!encrypts && stored === undefined)) return [];
@@ -125,7 +125,7 @@ export async function testKmsPlugin(
     const tried = encrypts ? await testRoundTrip(process, type) : undefined;
     if (tried?.severity === 'error') return [tried];
     const opened = await testStoredKeys(process, type, stored);
-    const said = logged(process);
+    const said = collectLogWarnings(process);
     const ended = await process.stop();
     process = undefined;
     return [
@@ -140,7 +140,7 @@ export async function testKmsPlugin(
     rethrowUnlessQuorateError(error);
     return [
       errorFinding(ROUND_TRIP_CHECK, error.message, error.hint),
-      ...(process === undefined ? [] : logged(process)),
+      ...(process === undefined ? [] : collectLogWarnings(process)),
     ];
   } finally {
     // Stop it gracefully: a killed plugin leaves its folder behind.
@@ -194,7 +194,7 @@ async function testStoredKeys(
   }
 }
 
-function logged({ log }: KmsPluginClient): Finding[] {
+function collectLogWarnings({ log }: KmsPluginClient): Finding[] {
   return log
     .filter(({ level }) => level === 'warn' || level === 'error')
     .map(({ message }) => warningFinding(PLUGIN_LOG_CHECK, message));

@@ -55,15 +55,15 @@ export async function testSealKey(
   // Ignore the HSM token's mechanism list: some tokens support less than they list, and some more.
   const result =
     mechanism === 'aes-gcm'
-      ? trial(library, gcmWork(session, key), options.rounds)
-      : trial(library, oaepWork(session, key, options), options.rounds).catch((error: unknown) => {
-          throw withOtherHash(error, options.oaepHash);
+      ? runRoundTrips(library, createGcmCipher(session, key), options.rounds)
+      : runRoundTrips(library, createOaepCipher(session, key, options), options.rounds).catch((error: unknown) => {
+          throw addOaepHashHint(error, options.oaepHash);
         });
   return { mechanism: MECHANISM_NAMES[mechanism], ...(await result) };
 }
 
 /** Adds a hint to try SHA-1. Some HSM tokens support RSA-OAEP only with SHA-1, and report only a generic error. */
-function withOtherHash(error: unknown, hash: OaepHash): unknown {
+function addOaepHashHint(error: unknown, hash: OaepHash): unknown {
   if (!isQuorateError(error, 'hsm-mechanism-missing') || hash === 'sha1') return error;
   return new QuorateError(error.code, error.message, {
     hint: `The token may support RSA-OAEP with a hash other than ${hash}: try quorate hsm test --oaep-hash sha1. If that works, the seal stanza needs rsa_oaep_hash = "sha1".`,
@@ -77,7 +77,7 @@ interface CipherUnderTest<Text> {
   readonly tampered: (text: Text) => Readonly<Record<string, Text>>;
 }
 
-function gcmWork(
+function createGcmCipher(
   session: OutOfProcessPkcs11Session,
   { key }: EvaluatedHsmKey,
 ): CipherUnderTest<GcmCiphertext & { readonly aad: Uint8Array }> {
@@ -86,21 +86,21 @@ function gcmWork(
     encrypt: async (plaintext) => {
       const text = await session.encryptGcm(key, plaintext, AAD);
       const iv = bytesToHex(text.iv);
-      if (ivs.has(iv)) throw untrustworthy('the HSM token reused an IV, which breaks AES-GCM');
+      if (ivs.has(iv)) throw createUnsafeTokenError('the HSM token reused an IV, which breaks AES-GCM');
       ivs.add(iv);
       return { ...text, aad: AAD };
     },
     decrypt: ({ aad, ...text }) => session.decryptGcm(key, text, aad),
     tampered: (text) => ({
-      'ciphertext': { ...text, ciphertext: flipped(text.ciphertext, 0) },
-      'tag': { ...text, ciphertext: flipped(text.ciphertext, text.ciphertext.length - 1) },
-      'IV': { ...text, iv: flipped(text.iv, 0) },
-      'additional data': { ...text, aad: flipped(AAD, 0) },
+      'ciphertext': { ...text, ciphertext: flipBit(text.ciphertext, 0) },
+      'tag': { ...text, ciphertext: flipBit(text.ciphertext, text.ciphertext.length - 1) },
+      'IV': { ...text, iv: flipBit(text.iv, 0) },
+      'additional data': { ...text, aad: flipBit(AAD, 0) },
     }),
   };
 }
 
-function oaepWork(
+function createOaepCipher(
   session: OutOfProcessPkcs11Session,
   { key, publicKey }: EvaluatedHsmKey,
   { oaepHash, encryptOnToken = false }: KeyTestOptions,
@@ -108,11 +108,11 @@ function oaepWork(
   return {
     encrypt: (plaintext) => session.encryptOaep(publicKey ?? key, plaintext, oaepHash, { onToken: encryptOnToken }),
     decrypt: (text) => session.decryptOaep(key, text, oaepHash),
-    tampered: (text) => ({ ciphertext: flipped(text, text.length - 1) }),
+    tampered: (text) => ({ ciphertext: flipBit(text, text.length - 1) }),
   };
 }
 
-async function trial<Text>(
+async function runRoundTrips<Text>(
   library: OutOfProcessPkcs11Library,
   { encrypt, decrypt, tampered }: CipherUnderTest<Text>,
   rounds: number,
@@ -123,7 +123,7 @@ async function trial<Text>(
     const plaintext = randomFillSync(new Uint8Array(PLAINTEXT_BYTES));
     const text = await encrypt(plaintext);
     times.encrypt.push(library.lastDuration());
-    compare(plaintext, await decrypt(text));
+    assertRoundTrip(plaintext, await decrypt(text));
     times.decrypt.push(library.lastDuration());
     if (round < rounds) continue;
     const changed = Object.entries(tampered(text));
@@ -132,10 +132,10 @@ async function trial<Text>(
     (await decrypt(text)).fill(0);
     refused = changed.map(([what]) => what);
   }
-  return { rounds, encrypt: latency(times.encrypt), decrypt: latency(times.decrypt), refused };
+  return { rounds, encrypt: summariseLatency(times.encrypt), decrypt: summariseLatency(times.decrypt), refused };
 }
 
-function compare(plaintext: Uint8Array, back: Uint8Array): void {
+function assertRoundTrip(plaintext: Uint8Array, back: Uint8Array): void {
   const same = Buffer.compare(plaintext, back) === 0;
   back.fill(0);
   if (!same) throw new QuorateError('hsm-failed', 'the HSM token could not decrypt its own ciphertext');
@@ -148,20 +148,20 @@ async function assertTamperingRejected(what: string, work: () => Promise<Uint8Ar
     if (isQuorateError(error) && ['hsm-decryption-failed', 'hsm-failed'].includes(error.code)) return;
     throw error;
   }
-  throw untrustworthy(
+  throw createUnsafeTokenError(
     `the HSM token failed to detect tampering: it decrypted a message whose ${what} had been modified`,
   );
 }
 
-const untrustworthy = (what: string): QuorateError =>
+const createUnsafeTokenError = (what: string): QuorateError =>
   new QuorateError('hsm-failed', what, {
     hint: 'Do not use this HSM token for a seal, and report the problem to its vendor.',
   });
 
-const flipped = (bytes: Uint8Array, at: number): Uint8Array =>
+const flipBit = (bytes: Uint8Array, at: number): Uint8Array =>
   bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));
 
-function latency(times: readonly number[]): LatencyStats {
+function summariseLatency(times: readonly number[]): LatencyStats {
   const sorted = times.toSorted((a, b) => a - b);
   return { median: sorted[Math.floor(sorted.length / 2)] ?? 0, slowest: sorted.at(-1) ?? 0 };
 }

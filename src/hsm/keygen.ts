@@ -12,7 +12,7 @@ import {
   evaluateHsmKeys,
   findMatchingHsmKeys,
   MECHANISM_NAMES,
-  omitKeyHistoryWarnings,
+  omitPastExposureWarnings,
 } from './seal-keys.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -104,7 +104,7 @@ export async function generateSealKey(
   const made = evaluateHsmKeys(halves, new Set(halves))[0];
   if (made === undefined) throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return omitKeyHistoryWarnings(made);
+  if (unfit.length === 0) return omitPastExposureWarnings(made);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
   throw await destroyRejectedKey(session, halves, error);
 }

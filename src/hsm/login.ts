@@ -20,20 +20,20 @@ export function checkPinLockout(
     });
   }
   if (flags.userPinLocked) {
-    throw new QuorateError('pin-locked', `the PIN of ${named(label)} is locked after too many wrong attempts`, {
+    throw new QuorateError('pin-locked', `the PIN of ${formatTokenName(label)} is locked after too many wrong attempts`, {
       hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
     });
   }
   if (flags.userPinFinalTry) {
-    if (lastTry) return `this is the last try: a wrong PIN locks ${named(label)}`;
-    throw new QuorateError('pin-last-try', `one more wrong PIN locks ${named(label)}, so quorate did not log in`, {
+    if (lastTry) return `this is the last try: a wrong PIN locks ${formatTokenName(label)}`;
+    throw new QuorateError('pin-last-try', `one more wrong PIN locks ${formatTokenName(label)}, so quorate did not log in`, {
       hint: 'Once you are sure of the PIN, use --last-try.',
     });
   }
   if (flags.protectedPath) {
-    return `the PIN of ${named(label)} may have to be entered on the device (--without-pin), or given to quorate (on a Luna HSM, the challenge secret)`;
+    return `the PIN of ${formatTokenName(label)} may have to be entered on the device (--without-pin), or given to quorate (on a Luna HSM, the challenge secret)`;
   }
-  if (flags.userPinCountLow) return `${named(label)} has had wrong PINs since the last login`;
+  if (flags.userPinCountLow) return `${formatTokenName(label)} has had wrong PINs since the last login`;
   return undefined;
 }
 
@@ -75,4 +75,4 @@ function describeLockoutRisk(flags: HsmToken['flags']): string {
   return 'The number of attempts left before the token locks is unknown.';
 }
 
-const named = (label: string): string => `token "${label}"`;
+const formatTokenName = (label: string): string => `token "${label}"`;

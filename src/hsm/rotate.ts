@@ -162,7 +162,7 @@ export interface SnapshotSealKey {
 }
 
 /** The start of the plain JSON that quorate-kms stores beside the encrypted data (docs/format-kms.md). */
-const START = Buffer.from('{"format":"quorate-kms/');
+const SHARE_LIST_PREFIX = Buffer.from('{"format":"quorate-kms/');
 /** Longer than any list of 16 tokens. */
 const MAX_SHARE_LIST_BYTES = 64 << 10;
 
@@ -179,16 +179,16 @@ export async function findSnapshotSealKeys(
     if (file !== 'state.bin') continue;
     held = Buffer.concat([held, bytes]);
     for (;;) {
-      const at = held.indexOf(START);
+      const at = held.indexOf(SHARE_LIST_PREFIX);
       if (at < 0) {
-        held = held.subarray(Math.max(0, held.length - START.length));
+        held = held.subarray(Math.max(0, held.length - SHARE_LIST_PREFIX.length));
         break;
       }
       held = held.subarray(at);
       const end = findJsonObjectEnd(held);
       if (end === undefined) {
         if (held.length < MAX_SHARE_LIST_BYTES) break;
-        held = held.subarray(START.length);
+        held = held.subarray(SHARE_LIST_PREFIX.length);
         continue;
       }
       const keys = parseShareKeys(held.toString('utf8', 0, end));

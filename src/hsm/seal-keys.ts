@@ -150,7 +150,7 @@ export const MECHANISM_NAMES: Readonly<Record<SealMechanism, string>> = {
 export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: ReadonlySet<string>): EvaluatedHsmKey {
   const lacking = key.mechanisms.map((one) => MECHANISM_NAMES[one]).filter((name) => !offered.has(name));
   if (lacking.length === 0) return key;
-  const faults = [unfit(`the token does not support ${lacking.join(', ')}`), ...key.faults];
+  const faults = [unfitProblem(`the token does not support ${lacking.join(', ')}`), ...key.faults];
   return { ...key, mechanisms: key.mechanisms.filter((one) => offered.has(MECHANISM_NAMES[one])), faults };
 }
 
@@ -158,7 +158,7 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: Rea
  * Drops the warnings about earlier exposure from a newly generated key. Some HSM tokens always misreport those
  * attributes.
  */
-export function omitKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
+export function omitPastExposureWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 
@@ -197,7 +197,7 @@ function evaluateKey(
 ): EvaluatedHsmKey {
   const faults =
     key.class === 'public'
-      ? [unfit('its private key is not on this token')]
+      ? [unfitProblem('its private key is not on this token')]
       : findKeyProblems(key, publicKey, kept.has(key));
   return {
     label: key.label,
@@ -205,12 +205,12 @@ function evaluateKey(
     type: key.bits === undefined ? key.type : `${key.type}-${key.bits}`,
     key,
     publicKey,
-    mechanisms: faults.some(({ severity }) => severity === 'unfit') ? [] : mechanismsOf(key),
+    mechanisms: faults.some(({ severity }) => severity === 'unfit') ? [] : listSealMechanisms(key),
     faults,
   };
 }
 
-function mechanismsOf(key: Pkcs11KeyInfo): SealMechanism[] {
+function listSealMechanisms(key: Pkcs11KeyInfo): SealMechanism[] {
   if (key.type === 'AES') return ['aes-gcm'];
   return key.type === 'RSA' ? ['rsa-oaep'] : [];
 }
@@ -219,19 +219,19 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   const { flags, bits, type } = key;
   const faults: KeyProblem[] = [];
   if (flags.extractable !== false)
-    faults.push(unfit(told(flags.extractable, 'the key can be extracted', 'extractable')));
+    faults.push(unfitProblem(describeFlagProblem(flags.extractable, 'the key can be extracted', 'extractable')));
   if (flags.sensitive !== true && !isKept)
-    faults.push(unfit(told(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive')));
+    faults.push(unfitProblem(describeFlagProblem(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive')));
   if (flags.neverExtractable === false && flags.extractable === false) {
-    faults.push(historyWarning('the key was extractable in the past'));
+    faults.push(pastExposureWarning('the key was extractable in the past'));
   }
   if (flags.alwaysSensitive === false && flags.sensitive === true) {
-    faults.push(historyWarning("the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false)"));
+    faults.push(pastExposureWarning("the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false)"));
   }
   if (flags.local === false)
-    faults.push(historyWarning('the token does not report that it generated the key (some tokens never do)'));
+    faults.push(pastExposureWarning('the token does not report that it generated the key (some tokens never do)'));
   if (flags.private === false) faults.push(keyWarning('the key can be used without the PIN'));
-  if (flags.token === false) faults.push(unfit('it is a session key, not stored on the token'));
+  if (flags.token === false) faults.push(unfitProblem('it is a session key, not stored on the token'));
   const opensOthers = flags.decrypt === true && flags.wrap === true;
   if (opensOthers)
     faults.push(
@@ -241,33 +241,33 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   if (wide.length > 0) faults.push(keyWarning(`the key is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {
     if (flags.encrypt !== true || flags.decrypt !== true)
-      faults.push(unfit('the key is not allowed to both encrypt and decrypt'));
+      faults.push(unfitProblem('the key is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < RECOMMENDED_AES_BITS)
       faults.push(keyWarning(`the key has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
-    if (flags.decrypt !== true) faults.push(unfit('the key is not allowed to decrypt'));
+    if (flags.decrypt !== true) faults.push(unfitProblem('the key is not allowed to decrypt'));
     // quorate-kms derives the public key from the private key's attributes; OpenBao's own plugins need the object.
     if (publicKey === undefined)
       faults.push(
         keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"),
       );
-    if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfit(`the key size of ${bits} bits is too small`));
+    if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfitProblem(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
       faults.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));
   } else {
-    faults.push(unfit('a seal needs an AES or RSA key'));
+    faults.push(unfitProblem('a seal needs an AES or RSA key'));
   }
   return faults;
 }
 
-const unfit = (text: string): KeyProblem => ({ severity: 'unfit', text });
+const unfitProblem = (text: string): KeyProblem => ({ severity: 'unfit', text });
 const keyWarning = (text: string): KeyProblem => ({ severity: 'warning', text });
-const historyWarning = (cause: string): KeyProblem => ({
+const pastExposureWarning = (cause: string): KeyProblem => ({
   ...keyWarning(`${cause}: copies may exist`),
   isAboutHistory: true,
 });
 
-function told(value: boolean | undefined, words: string, attribute: string): string {
+function describeFlagProblem(value: boolean | undefined, words: string, attribute: string): string {
   return value === undefined ? `the HSM token does not report whether the key is ${attribute}` : words;
 }
 

@@ -48,15 +48,15 @@ export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec):
     if (tokens.length > 1) {
       throw new QuorateError('usage', 'a seal with several HSM tokens needs OpenBao 2.7 or later, with quorate-kms');
     }
-    return stanza('pkcs11', ownSettings(first, server));
+    return formatStanza('pkcs11', builtInSealSettings(first, server));
   }
-  if (tokens.length === 1) return stanza('quorate-kms', pluginSettings(first, ''));
+  if (tokens.length === 1) return formatStanza('quorate-kms', pluginSettings(first, ''));
   const numbered = tokens.flatMap((token, index) => {
     const isLone = tokens.every((one) => one === token || one.label !== token.label);
     // The plugin names HSM tokens by label, so tokens that share one are identified by serial instead.
     return pluginSettings(isLone ? token : { ...token, label: '' }, `token${index + 1}_`);
   });
-  return stanza('quorate-kms', [['threshold', threshold.toString()], ...numbered]);
+  return formatStanza('quorate-kms', [['threshold', threshold.toString()], ...numbered]);
 }
 
 type Setting = readonly [key: string, value: string];
@@ -74,7 +74,7 @@ function pluginSettings(token: HsmTokenInSealStanza, prefix: string): Setting[] 
   return [...settings, ...pin].map(([key, value]) => [`${prefix}${key}`, value]);
 }
 
-function ownSettings(token: HsmTokenInSealStanza, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
+function builtInSealSettings(token: HsmTokenInSealStanza, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
   if (token.pin.kind === 'file' || token.pin.kind === 'credential') {
     throw new QuorateError('usage', 'this type of server cannot read an HSM PIN from a file', {
       hint: `Use --pin-env: the server reads ${server === 'vault' ? 'VAULT_HSM_PIN' : 'BAO_HSM_PIN'} from its environment, which systemd can take from a file of mode 0600 (EnvironmentFile=).`,
@@ -103,13 +103,13 @@ function keySettings({ keyLabel, keyId, oaepHash }: HsmTokenInSealStanza, mechan
   ];
 }
 
-function stanza(name: string, settings: readonly Setting[]): string[] {
+function formatStanza(name: string, settings: readonly Setting[]): string[] {
   const width = Math.max(...settings.map(([key]) => key.length));
-  return [`seal "${name}" {`, ...settings.map(([key, value]) => `  ${key.padEnd(width)} = ${quoted(key, value)}`), '}'];
+  return [`seal "${name}" {`, ...settings.map(([key, value]) => `  ${key.padEnd(width)} = ${quoteHclString(key, value)}`), '}'];
 }
 
 /** Quotes an HCL string. Rejects `${`, which would be read as an interpolation. */
-function quoted(key: string, value: string): string {
+function quoteHclString(key: string, value: string): string {
   if (/[\p{C}]|\$\{/u.test(value)) {
     throw new QuorateError(
       'usage',

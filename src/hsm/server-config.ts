@@ -42,7 +42,7 @@ export interface ServerConfig {
 }
 
 /** The seal settings that the server consumes itself (KMS plugins of OpenBao 2.7.2 never see these). */
-const SERVERS_OWN = /^(?:purpose|disabled|health_check_.*)$/;
+const SERVER_CONSUMED_KEYS = /^(?:purpose|disabled|health_check_.*)$/;
 
 /**
  * Parses the seal and plugin stanzas of a server's configuration, which may span several files (`-config=FOLDER`).
@@ -53,27 +53,27 @@ export function parseServerConfig(files: readonly { readonly name: string; reado
   const placed = (name: string, line: number | undefined): string => (line === undefined ? name : `${name}:${line}`);
   return {
     multiseal: roots.some(({ name, root }) =>
-      parseHclBoolean(valueOf(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
+      parseHclBoolean(findValue(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
     ),
-    pluginDirectory: roots.map(({ root }) => textOf(root, 'plugin_directory')).findLast((one) => one !== undefined),
+    pluginDirectory: roots.map(({ root }) => findString(root, 'plugin_directory')).findLast((one) => one !== undefined),
     hasStorage: roots.some(({ root }) =>
       ['storage', 'backend'].some((type) => findHclBlocks(root, type, 1).length > 0),
     ),
     raftFolder: roots
       .flatMap(({ root }) => findHclBlocks(root, 'storage', 1))
       .filter(({ labels }) => labels[0] === 'raft')
-      .map(({ body }) => textOf(body, 'path'))
+      .map(({ body }) => findString(body, 'path'))
       .at(-1),
     plugins: roots.flatMap(({ name, root }) =>
       findHclBlocks(root, 'plugin', 2)
         .filter(({ labels }) => labels[0] === 'kms')
         .map(({ labels, body, line }) => ({
           name: labels[1] ?? '',
-          command: textOf(body, 'command'),
-          image: textOf(body, 'image'),
-          sha256: textOf(body, 'sha256sum'),
-          args: listOf(body, 'args'),
-          env: listOf(body, 'env'),
+          command: findString(body, 'command'),
+          image: findString(body, 'image'),
+          sha256: findString(body, 'sha256sum'),
+          args: findStringList(body, 'args'),
+          env: findStringList(body, 'env'),
           place: placed(name, line),
         })),
     ),
@@ -113,7 +113,7 @@ function readStanzaSettings(
   for (const { keys, value, octal } of body.entries) {
     const key = keys.join(' ');
     if (key === 'disabled') disabled = parseHclBoolean(value, `${place}: disabled`);
-    if (SERVERS_OWN.test(key)) continue;
+    if (SERVER_CONSUMED_KEYS.test(key)) continue;
     if (octal === true) {
       throw new QuorateError(
         'document-invalid',
@@ -138,17 +138,17 @@ function parseHclBoolean(value: HclValue, what: string): boolean {
   throw new QuorateError('document-invalid', `${what} must be true or false`);
 }
 
-function valueOf(body: HclObject, key: string): HclValue | undefined {
+function findValue(body: HclObject, key: string): HclValue | undefined {
   return body.entries.findLast(({ keys }) => keys.length === 1 && keys[0] === key)?.value;
 }
 
-function textOf(body: HclObject, key: string): string | undefined {
-  const value = valueOf(body, key);
+function findString(body: HclObject, key: string): string | undefined {
+  const value = findValue(body, key);
   return typeof value === 'string' ? value : undefined;
 }
 
-function listOf(body: HclObject, key: string): readonly string[] {
-  const value = valueOf(body, key);
+function findStringList(body: HclObject, key: string): readonly string[] {
+  const value = findValue(body, key);
   return Array.isArray(value) ? (value as readonly HclValue[]).map(String) : [];
 }
 

@@ -8,7 +8,7 @@ import { QuorateError } from '../core/errors.ts';
  * The watchdog's script. It reads commands until its stdin closes, which happens however the parent exits, even on
  * SIGKILL. It then kills the latest `pids` and removes every `home`. `quit` exits without cleaning up.
  */
-const SCRIPT = `
+const WATCHDOG_SCRIPT = `
 signal=$1
 shift
 pids=
@@ -46,9 +46,9 @@ export class CleanupWatchdog {
    * @throws QuorateError `program-failed` if `/bin/sh` cannot be run.
    */
   static async start(signal: NodeJS.Signals = 'SIGKILL'): Promise<CleanupWatchdog> {
-    const child = spawn('/bin/sh', ['-c', SCRIPT, 'quorate-watchdog', signal.replace('SIG', '')], {
+    const child = spawn('/bin/sh', ['-c', WATCHDOG_SCRIPT, 'quorate-watchdog', signal.replace('SIG', '')], {
       cwd: '/',
-      env: environment(),
+      env: buildMinimalEnvironment(),
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
     });
@@ -105,6 +105,6 @@ export class CleanupWatchdog {
   }
 }
 
-function environment(): NodeJS.ProcessEnv {
+function buildMinimalEnvironment(): NodeJS.ProcessEnv {
   return { PATH: process.env['PATH'] ?? '/usr/bin:/bin' };
 }

@@ -77,7 +77,7 @@ export async function writeClusterConfigs(
 ): Promise<void> {
   await Promise.all(
     places.map((place) =>
-      replaceFile(join(folder, place.name, PEER_FILES.config), serverConfig(place, places, settings)),
+      replaceFile(join(folder, place.name, PEER_FILES.config), renderServerConfig(place, places, settings)),
     ),
   );
   const peers = places
@@ -140,7 +140,7 @@ const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
  * Renders one peer's configuration. Paths are relative to the peer's folder, so that the audit stanza is identical on
  * all peers: OpenBao's standbys refuse to serve if theirs differs from the active node's (observed on 2.7.2).
  */
-function serverConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
+function renderServerConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
   const others = all.filter((peer) => peer.name !== own.name);
   return `cluster_name = "rehearsal"
 api_addr = "https://127.0.0.1:${own.port}"
@@ -159,14 +159,14 @@ storage "raft" {
   path = "${PEER_FILES.data}"
   node_id = "${own.name}"
   performance_multiplier = "1"
-${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
-${options.audit && options.flavour === 'openbao' ? audit() : ''}
+${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(renderRetryJoin).join('') : ''}}
+${options.audit && options.flavour === 'openbao' ? renderAuditStanza() : ''}
 ${options.seal}
 ${options.extra}
 `;
 }
 
-function retryJoin(peer: PeerPorts): string {
+function renderRetryJoin(peer: PeerPorts): string {
   return `  retry_join {
     leader_api_addr = "https://127.0.0.1:${peer.port}"
     leader_ca_cert_file = "../ca.pem"
@@ -174,7 +174,7 @@ function retryJoin(peer: PeerPorts): string {
 `;
 }
 
-function audit(): string {
+function renderAuditStanza(): string {
   return `
 audit "file" "main" {
   options {

@@ -105,7 +105,7 @@ export async function startThrowawayCluster(given: ThrowawayClusterOptions): Pro
         return cluster;
       } catch (error) {
         await cluster.killAll('SIGKILL');
-        if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !portTaken(error)) throw error;
+        if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !isPortInUseError(error)) throw error;
         // Delete the logs, so that their errors are not attributed to the next attempt, which uses other ports.
         await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
       }
@@ -295,6 +295,6 @@ function describePeer(folder: string, place: PeerPorts, pid: () => number | unde
   };
 }
 
-function portTaken(error: unknown): boolean {
+function isPortInUseError(error: unknown): boolean {
   return isQuorateError(error, 'program-failed') && (error.hint ?? '').includes('address already in use');
 }

@@ -16,7 +16,7 @@ export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): 
       throw new QuorateError('server-response', 'the temporary server returned no unseal key share');
     await peer.unseal(share, { signal });
     const until = Date.now() + READY_TIMEOUT_MS;
-    while (!(await serves(peer))) {
+    while (!(await isActiveNode(peer))) {
       if (Date.now() > until) throw new QuorateError('server-timeout', 'the temporary server did not become ready');
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
@@ -28,7 +28,7 @@ export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): 
   }
 }
 
-async function serves(peer: Peer): Promise<boolean> {
+async function isActiveNode(peer: Peer): Promise<boolean> {
   try {
     return (await peer.leader()).isSelf;
   } catch (error) {

@@ -21,7 +21,7 @@ export async function reserveFreePorts(count: number): Promise<readonly number[]
   for (let tries = 0; ports.length < count; tries += 1) {
     if (tries >= MAX_PORT_ATTEMPTS) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
     const port = randomInt(LOWEST, HIGHEST) & ~1;
-    if ((await reservePort(port)) && (await isFree(port)) && (await isFree(port + 1))) ports.push(port);
+    if ((await reservePort(port)) && (await isPortFree(port)) && (await isPortFree(port + 1))) ports.push(port);
   }
   return ports;
 }
@@ -49,7 +49,7 @@ export async function releasePorts(): Promise<void> {
   await Promise.all(reservations.splice(0).map((socket) => once(socket.close(), 'close')));
 }
 
-function isFree(port: number): Promise<boolean> {
+function isPortFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', () => {

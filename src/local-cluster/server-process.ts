@@ -17,7 +17,7 @@ const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 15_000;
 const MAX_QUOTED_LOG_LINES = 6;
 
-interface ServerPlace {
+interface ServerSettings {
   readonly name: string;
   readonly binary: string;
   readonly folder: string;
@@ -33,10 +33,10 @@ export interface ServerLaunchOptions {
 }
 
 export class ServerProcess {
-  readonly place: ServerPlace;
+  readonly place: ServerSettings;
   #child: ChildProcess | undefined;
 
-  constructor(place: ServerPlace) {
+  constructor(place: ServerSettings) {
     this.place = place;
   }
 
@@ -92,7 +92,7 @@ export class ServerProcess {
     const check = async (): Promise<boolean> => {
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
       if (!this.running) throw await this.#failure('exited while starting');
-      return answers(this.place.port, secureContext);
+      return acceptsTlsConnections(this.place.port, secureContext);
     };
     const isListening = await pollUntil(check, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
     if (!isListening) throw await this.#failure('is not listening after 2 minutes');
@@ -146,13 +146,13 @@ export async function startProcessUnderWatchdog(
 
 /** Builds an error whose hint quotes the end of a server's log. */
 export async function describeServerFailure(message: string, logFile: string): Promise<QuorateError> {
-  const lines = await lastLines(logFile);
+  const lines = await readLogTail(logFile);
   return new QuorateError('program-failed', message, {
     hint: lines.length === 0 ? 'Its log is empty.' : `The end of its log:\n${lines.join('\n')}`,
   });
 }
 
-async function lastLines(file: string): Promise<readonly string[]> {
+async function readLogTail(file: string): Promise<readonly string[]> {
   // `readTextFile` would reject the log of a server that is still writing.
   const text = await readFile(file, 'utf8').catch(() => '');
   const lines = text.split('\n').filter((line) => line.trim() !== '');
@@ -165,7 +165,7 @@ async function lastLines(file: string): Promise<readonly string[]> {
 /**
  * Reports whether a TLS handshake with 127.0.0.1:port succeeds, which shows that this cluster's server is listening.
  */
-function answers(port: number, secureContext: SecureContext): Promise<boolean> {
+function acceptsTlsConnections(port: number, secureContext: SecureContext): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port, secureContext, timeout: 2_000 });
     const done = (result: boolean) => () => {

@@ -68,7 +68,7 @@ export async function createSimulatedCustodians(options: CustodiansOptions): Pro
   };
   const leave = async (): Promise<void> => {
     const end = (home: string): Promise<void> =>
-      home.startsWith(`${options.folder}/`) ? endAgents(home, options.run) : removeGnupgHome(home, options.run);
+      home.startsWith(`${options.folder}/`) ? stopGpgAgents(home, options.run) : removeGnupgHome(home, options.run);
     await Promise.all(gnupgHomes.map(end));
     await watchdog.release();
   };
@@ -76,10 +76,10 @@ export async function createSimulatedCustodians(options: CustodiansOptions): Pro
     options.names.map(async (name) => {
       const folder = join(options.folder, name);
       await mkdir(folder, { recursive: true, mode: 0o700 });
-      const home = await makeHome(folder);
+      const home = await createGnupgHome(folder);
       gnupgHomes.push(home);
       await watchdog.guardHome(home);
-      return makeKeys(name, folder, home, options);
+      return generateKeys(name, folder, home, options);
     }),
   );
   const failed = made.find((one) => one.status === 'rejected');
@@ -91,7 +91,7 @@ export async function createSimulatedCustodians(options: CustodiansOptions): Pro
   return { people, gnupgHomes, cleanUp, leave, keep: () => watchdog.release() };
 }
 
-async function makeKeys(
+async function generateKeys(
   name: string,
   folder: string,
   gnupgHome: string,
@@ -107,7 +107,7 @@ async function makeKeys(
       ...omitUndefined({ signal: options.signal }),
     });
 
-  await run('gpg', ['--batch', '--quiet', '--generate-key'], keyParameters(name));
+  await run('gpg', ['--batch', '--quiet', '--generate-key'], renderKeyParameters(name));
   const listing = new TextDecoder().decode((await run('gpg', ['--batch', '--with-colons', '--list-keys'])).stdout);
   const fingerprint = /^fpr:(?:[^:]*:){8}([0-9A-F]{40}):/m.exec(listing)?.[1];
   if (fingerprint === undefined) throw new QuorateError('program-failed', `gpg created no key for ${name}`);
@@ -118,7 +118,7 @@ async function makeKeys(
   const sshKeyFile = join(folder, 'ssh');
   const sshPublicFile = `${sshKeyFile}.pub`;
   await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', name, '-f', sshKeyFile]);
-  const sshFingerprint = fingerprintOf(await readTextFile(sshPublicFile));
+  const sshFingerprint = computeSshFingerprint(await readTextFile(sshPublicFile));
   return { name, folder, gnupgHome, pgpFile, fingerprint, sshKeyFile, sshPublicFile, sshFingerprint };
 }
 
@@ -126,7 +126,7 @@ async function makeKeys(
  * Returns the parameters for unattended key generation (doc/DETAILS of GnuPG 2.2): a signing key and an encryption
  * subkey.
  */
-function keyParameters(name: string): string {
+function renderKeyParameters(name: string): string {
   return [
     'Key-Type: eddsa',
     'Key-Curve: ed25519',
@@ -144,37 +144,37 @@ function keyParameters(name: string): string {
 }
 
 /** Computes OpenSSH's fingerprint: the SHA-256 of the key blob, in base64 without padding. */
-function fingerprintOf(publicKey: string): string {
+function computeSshFingerprint(publicKey: string): string {
   const blob = Buffer.from(publicKey.split(' ')[1] ?? '', 'base64');
   return `SHA256:${createHash('sha256').update(blob).digest('base64').replaceAll('=', '')}`;
 }
 
-const PREFIX = 'quorate-gpg-';
+const TEMP_HOME_PREFIX = 'quorate-gpg-';
 
 /** GnuPG uses one byte less than the system allows. */
 const MAX_GNUPG_SOCKET_BYTES = MAX_SOCKET_PATH_BYTES - 1;
 /** The longest socket name that gpg-agent creates in a home. */
-const LONGEST_SOCKET = '/S.gpg-agent.browser';
+const LONGEST_SOCKET_NAME = '/S.gpg-agent.browser';
 
 /** Creates `folder`/gnupg, or a home in the system's temporary folder if that path is too long for a socket. */
-async function makeHome(folder: string): Promise<string> {
+async function createGnupgHome(folder: string): Promise<string> {
   const home = join(folder, 'gnupg');
-  if (Buffer.byteLength(home + LONGEST_SOCKET) > MAX_GNUPG_SOCKET_BYTES) return mkdtemp(join(tmpdir(), PREFIX));
+  if (Buffer.byteLength(home + LONGEST_SOCKET_NAME) > MAX_GNUPG_SOCKET_BYTES) return mkdtemp(join(tmpdir(), TEMP_HOME_PREFIX));
   await mkdir(home, { mode: 0o700 });
   return home;
 }
 
-/** Reports whether `home` is inside `folder`, or is named like the temporary homes that `makeHome` creates. */
+/** Reports whether `home` is inside `folder`, or is named like the temporary homes that `createGnupgHome` creates. */
 export function isRehearsalGnupgHome(home: string, folder: string): boolean {
-  return home.startsWith(`${folder}/`) || basename(home).startsWith(PREFIX);
+  return home.startsWith(`${folder}/`) || basename(home).startsWith(TEMP_HOME_PREFIX);
 }
 
 export async function removeGnupgHome(home: string, run: SubprocessRunner): Promise<void> {
-  await endAgents(home, run);
+  await stopGpgAgents(home, run);
   await rm(home, { recursive: true, force: true });
 }
 
-async function endAgents(home: string, run: SubprocessRunner): Promise<void> {
+async function stopGpgAgents(home: string, run: SubprocessRunner): Promise<void> {
   const ended = run({
     program: 'gpgconf',
     args: ['--homedir', home, '--kill', 'all'],

@@ -10,12 +10,12 @@ import { isRehearsalGnupgHome, removeGnupgHome } from './simulated-custodians.ts
 import { pollUntil } from '../core/retry.ts';
 
 /** The state file in a kept cluster's folder, which lists the running servers. */
-const KEPT_FILE = 'cluster.json';
+const STATE_FILE = 'cluster.json';
 
 const POLL_INTERVAL_MS = 50;
 const STOP_TIMEOUT_MS = 5_000;
 
-const schema = v.strictObject({
+const stateFileSchema = v.strictObject({
   quorate: v.literal('kept cluster'),
   folder: v.string(),
   peers: v.array(
@@ -26,7 +26,7 @@ const schema = v.strictObject({
       config: v.string(),
     }),
   ),
-  /** The folder of a PostgreSQL server that was started with `buildArgumentIdentifyingPostgresProcess`. */
+  /** The folder of a PostgreSQL server that was started with `buildPostgresMarkerArgument`. */
   postgres: v.optional(v.string()),
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
@@ -35,7 +35,7 @@ const schema = v.strictObject({
   made: v.optional(v.array(v.string()), []),
 });
 
-type KeptCluster = Omit<v.InferOutput<typeof schema>, 'quorate'>;
+type KeptCluster = Omit<v.InferOutput<typeof stateFileSchema>, 'quorate'>;
 export type RunningRehearsalPeer = KeptCluster['peers'][number];
 
 interface KeptServer {
@@ -52,37 +52,37 @@ interface KeptServer {
  * Builds the argument by which `stopRunningRehearsal` identifies a PostgreSQL server: a custom setting, which has no effect. Its
  * working directory cannot be used, because root in a container may not read that of another user's process.
  */
-export function buildArgumentIdentifyingPostgresProcess(folder: string): string {
+export function buildPostgresMarkerArgument(folder: string): string {
   return `--quorate.rehearsal=${folder}`;
 }
 
 /** Writes a kept cluster's state file, including a list of the files now in its folder. Returns the file's path. */
 export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
   const { folder } = cluster;
-  const file = join(folder, KEPT_FILE);
-  const made = (await filesBelow(folder, ownFolders(cluster))).map((path) => relative(folder, path));
+  const file = join(folder, STATE_FILE);
+  const made = (await listFilesRecursively(folder, listOwnedFolders(cluster))).map((path) => relative(folder, path));
   await replaceFile(file, `${JSON.stringify({ quorate: 'kept cluster', ...cluster, made }, undefined, 2)}\n`);
   return file;
 }
 
 /** Returns the folders whose entire content belongs to the cluster, whenever it was written. */
-function ownFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
+function listOwnedFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
   const servers = [...peers.map(({ config }) => dirname(config)), ...(postgres === undefined ? [] : [postgres])];
   return new Set([...servers, ...gnupgHomes, ...folders]);
 }
 
 /** Lists every file and link under `folder`, skipping the folders in `without`. */
-async function filesBelow(folder: string, without: ReadonlySet<string>): Promise<readonly string[]> {
+async function listFilesRecursively(folder: string, without: ReadonlySet<string>): Promise<readonly string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
   const found = entries.map(async (entry) => {
     const path = join(folder, entry.name);
     if (!entry.isDirectory()) return [path];
-    return without.has(path) ? [] : filesBelow(path, without);
+    return without.has(path) ? [] : listFilesRecursively(path, without);
   });
   return (await Promise.all(found)).flat();
 }
 
-interface Stopped {
+interface StopResult {
   /** The names of the servers that were running. */
   readonly stopped: readonly string[];
   /** Files that the rehearsal did not create, relative to the folder. They are not deleted. */
@@ -98,19 +98,19 @@ interface Stopped {
  * @throws QuorateError `file-missing` or `file-invalid` if no cluster was kept there, or it was moved; `program-failed`
  * if a server does not exit, or processes cannot be listed. Nothing is deleted in these cases.
  */
-export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<Stopped> {
+export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<StopResult> {
   const place = await realpath(folder).catch((error: unknown) => {
     throw toFileError(folder, error);
   });
-  const cluster = await readKept(place);
+  const cluster = await readStateFile(place);
   const servers = listServers(cluster);
   const stopped = servers.filter((server) => findProcesses(server).length > 0).map(({ name }) => name);
-  await Promise.all(servers.map(endServer));
+  await Promise.all(servers.map(stopServer));
   for (const home of cluster.gnupgHomes) if (isRehearsalGnupgHome(home, place)) await removeGnupgHome(home, run);
-  const own = ownFolders(cluster);
+  const own = listOwnedFolders(cluster);
   for (const path of own) if (path.startsWith(`${place}/`)) await rm(path, { recursive: true, force: true });
-  const made = new Set([KEPT_FILE, ...cluster.made]);
-  const names = (await filesBelow(place, own)).map((path) => relative(place, path));
+  const made = new Set([STATE_FILE, ...cluster.made]);
+  const names = (await listFilesRecursively(place, own)).map((path) => relative(place, path));
   await removeFilesAndEmptyFolders(
     place,
     names.filter((name) => made.has(name)),
@@ -126,20 +126,20 @@ export async function removeFilesAndEmptyFolders(
   standing?: string,
 ): Promise<void> {
   for (const name of names) await rm(join(folder, name), { force: true });
-  await removeEmpty(await realpath(folder), standing);
+  await removeEmptyFolders(await realpath(folder), standing);
 }
 
-async function removeEmpty(folder: string, standing = ''): Promise<void> {
+async function removeEmptyFolders(folder: string, standing = ''): Promise<void> {
   for (const entry of await readdir(folder, { withFileTypes: true })) {
-    if (entry.isDirectory()) await removeEmpty(join(folder, entry.name), standing);
+    if (entry.isDirectory()) await removeEmptyFolders(join(folder, entry.name), standing);
   }
   // `rmdir` fails on a non-empty folder, which is kept.
   if (!`${standing}/`.startsWith(`${folder}/`)) await rmdir(folder).catch(() => undefined);
 }
 
-async function readKept(folder: string): Promise<KeptCluster> {
-  const file = join(folder, KEPT_FILE);
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), await readTextFile(file));
+async function readStateFile(folder: string): Promise<KeptCluster> {
+  const file = join(folder, STATE_FILE);
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), stateFileSchema), await readTextFile(file));
   if (!parsed.success)
     throw new QuorateError('file-invalid', `${file} is not a valid state file of quorate rehearse --keep`);
   if (parsed.output.folder !== folder) {
@@ -162,7 +162,7 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
   return [
     ...servers,
-    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildArgumentIdentifyingPostgresProcess(postgres) },
+    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresMarkerArgument(postgres) },
   ];
 }
 
@@ -180,9 +180,9 @@ function findProcesses({ argument, folder }: KeptServer): readonly number[] {
     .map(({ pid }) => pid);
 }
 
-async function endServer(server: KeptServer): Promise<void> {
+async function stopServer(server: KeptServer): Promise<void> {
   for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
-    for (const pid of findProcesses(server)) send(pid, signal);
+    for (const pid of findProcesses(server)) sendSignal(pid, signal);
     const hasExited = (): Promise<boolean> => Promise.resolve(findProcesses(server).length === 0);
     if (await pollUntil(hasExited, Boolean, { timeoutMs: STOP_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS })) return;
   }
@@ -192,7 +192,7 @@ async function endServer(server: KeptServer): Promise<void> {
   );
 }
 
-function send(pid: number, signal: NodeJS.Signals): void {
+function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {

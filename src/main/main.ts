@@ -4,26 +4,26 @@ import { hardenProcess } from '../cli/process-hardening.ts';
 const { signal, refusal, takeSignals } = hardenProcess(process);
 
 /** Whether a write to standard output or standard error has failed. */
-let unsaid = false;
+let hasWriteFailed = false;
 
 /** Returns a getter that opens the stream on first use, because opening is slow, and caches it. */
-function openedOnce(open: () => NodeJS.WriteStream, failed: (error: Error) => void): () => NodeJS.WriteStream {
+function openLazily(open: () => NodeJS.WriteStream, failed: (error: Error) => void): () => NodeJS.WriteStream {
   let stream: NodeJS.WriteStream | undefined;
   // The reader may exit early (`quorate help | head`). The remaining output is then discarded silently.
   return () =>
     (stream ??= open().on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EPIPE' || unsaid) return;
-      unsaid = true;
+      if (error.code === 'EPIPE' || hasWriteFailed) return;
+      hasWriteFailed = true;
       process.exitCode ||= 1;
       failed(error);
     }));
 }
 
-const stderr = openedOnce(
+const stderr = openLazily(
   () => process.stderr,
   () => undefined,
 );
-const stdout = openedOnce(
+const stdout = openLazily(
   () => process.stdout,
   (error) => {
     void reportOutputFailure(error, stderr());
@@ -51,6 +51,6 @@ if (refusal !== undefined) {
     signal,
     takeSignals,
   }).then((exit) => {
-    process.exitCode = exit === 0 && unsaid ? 1 : exit;
+    process.exitCode = exit === 0 && hasWriteFailed ? 1 : exit;
   });
 }

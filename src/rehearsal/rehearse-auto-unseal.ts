@@ -15,7 +15,7 @@ import { pollUntil } from '../core/retry.ts';
 const KEY_LABEL = 'seal';
 
 /** Dependencies for building a seal from SoftHSM tokens. */
-interface SealParts {
+interface SealDependencies {
   readonly open: Pkcs11LibraryOpener;
   readonly module: string;
   /** Installs the KMS plugin into a folder, and returns the server configuration lines for it. */
@@ -47,7 +47,7 @@ export interface SoftHsmSeal {
 export async function createSoftHsmSeal(
   kind: 'pkcs11' | '2-of-3',
   folder: string,
-  parts: SealParts,
+  parts: SealDependencies,
 ): Promise<SoftHsmSeal> {
   const [tokens, away, plugins] = [join(folder, 'tokens'), join(folder, 'away'), join(folder, 'plugins')];
   for (const one of [folder, tokens, away]) await mkdir(one, { mode: 0o700 });
@@ -63,7 +63,7 @@ export async function createSoftHsmSeal(
     try {
       for (const label of wanted) {
         const before = new Set(await readdir(tokens));
-        await makeToken(library, label, pinFile(folder, label));
+        await createToken(library, label, pinFile(folder, label));
         folders.set(label, (await readdir(tokens)).find((name) => !before.has(name)) ?? '');
       }
     } finally {
@@ -107,7 +107,7 @@ export async function createSoftHsmSeal(
   };
 }
 
-async function makeToken(library: OutOfProcessPkcs11Library, label: string, file: string): Promise<void> {
+async function createToken(library: OutOfProcessPkcs11Library, label: string, file: string): Promise<void> {
   const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
   if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
   const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
@@ -167,24 +167,24 @@ export async function rehearseAutoUnseal(
   const files = cluster.peers.map(({ folder }) => join(folder, PEER_FILES.config));
   const [configuration = ''] = await Promise.all(files.map((file) => readFile(file, 'utf8')));
   const changed = await seal.replace(last, fresh, configuration);
-  const [from, to] = [sealOf(configuration), sealOf(changed)];
+  const [from, to] = [extractSealStanza(configuration), extractSealStanza(changed)];
   for (const file of files)
     await writeFile(
       file,
       (await readFile(file, 'utf8')).replace(from, () => to),
     );
-  const before = await logsOf(cluster);
+  const before = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
-  await reencrypted(talk, cluster, peers, before);
+  await waitForReencryption(talk, cluster, peers, before);
 
   say(`Restarting every peer with only ${fresh}: one HSM token is not enough, so they stay sealed`);
   await seal.takeAway(first);
   await seal.takeAway(second);
-  const known = await logsOf(cluster);
+  const known = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
-  await until('the peers to report missing HSM tokens', signal, async () =>
-    (await logsOf(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
+  await waitUntil('the peers to report missing HSM tokens', signal, async () =>
+    (await readPeerLogs(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
   );
   for (const peer of peers) {
     if (!(await peer.sealStatus({ signal })).sealed) {
@@ -205,20 +205,20 @@ export async function restartAllPeers(cluster: ThrowawayCluster): Promise<void> 
   await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
 }
 
-const sealOf = (configuration: string): string => configuration.match(SEAL_STANZA_PATTERN)?.[0] ?? '';
+const extractSealStanza = (configuration: string): string => configuration.match(SEAL_STANZA_PATTERN)?.[0] ?? '';
 
-const logsOf = (cluster: ThrowawayCluster): Promise<string[]> =>
+const readPeerLogs = (cluster: ThrowawayCluster): Promise<string[]> =>
   Promise.all(cluster.peers.map(({ folder }) => readFile(join(folder, PEER_FILES.log), 'utf8')));
 
 /** Waits until the active node has re-encrypted the stored keys, and the other peers have replicated them. */
-async function reencrypted(
+async function waitForReencryption(
   { signal }: ProgressContext,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
   before: readonly string[],
 ): Promise<void> {
-  await until('the active node to re-encrypt its stored keys', signal, async () =>
-    (await logsOf(cluster)).some((log, index) =>
+  await waitUntil('the active node to re-encrypt its stored keys', signal, async () =>
+    (await readPeerLogs(cluster)).some((log, index) =>
       /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(before[index]?.length)),
     ),
   );
@@ -228,7 +228,7 @@ async function reencrypted(
 
 async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal): Promise<void> {
   for (const peer of peers) {
-    await until(`the seal to unseal ${peer.name}`, signal, () =>
+    await waitUntil(`the seal to unseal ${peer.name}`, signal, () =>
       peer.sealStatus({ signal }).then(
         ({ sealed }) => !sealed,
         () => false,
@@ -237,7 +237,7 @@ async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal)
   }
 }
 
-async function until(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
+async function waitUntil(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
   const limits = { timeoutMs: AUTO_UNSEAL_TIMEOUT_MS, intervalMs: 100 };
   if (await pollUntil(condition, (isMet) => isMet || signal.aborted, limits)) return;
   if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');

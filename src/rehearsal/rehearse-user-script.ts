@@ -14,7 +14,7 @@ import type { SimulatedCustodian } from '../local-cluster/simulated-custodians.t
 import type { TransitSealServer } from './transit-seal-server.ts';
 import type { SealMigrationStanzas } from './simulated-operator.ts';
 import {
-  renderSupportingCeremonyScript,
+  renderBuiltInRehearsalScript,
   renderRehearsalCeremonyScript,
   REHEARSAL_CLUSTER,
   isInPlaceSnapshotRestoreScript,
@@ -113,7 +113,7 @@ async function simulateFailedRotation({
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
   say('Simulating a key rotation that fails after its snapshot, to test recovery');
-  const text = renderSupportingCeremonyScript(init, everybody, {
+  const text = renderBuiltInRehearsalScript(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
     shares,

@@ -25,7 +25,7 @@ import {
 import { type TransitSealServer, startTransitSealServer } from './transit-seal-server.ts';
 import { CLUSTER_CONFIG_FILE } from '../local-cluster/cluster-files.ts';
 import { rehearseCeremony } from './rehearse-user-script.ts';
-import { renderSupportingCeremonyScript, renderRehearsalInitScript } from './render-ceremony-scripts.ts';
+import { renderBuiltInRehearsalScript, renderRehearsalInitScript } from './render-ceremony-scripts.ts';
 import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './rehearse-auto-unseal.ts';
 import type { ServerBinary } from './server-binary.ts';
 import { signAndVerifyRecords } from './sign-ceremony-records.ts';
@@ -139,7 +139,7 @@ async function runOnCluster(
       await restartAllPeers(cluster);
       say('Unseal');
       const unseal = { ceremony: 'unseal', title: 'Unseal after the restart of every peer' };
-      unsealRecord = await stage.perform(renderSupportingCeremonyScript(init, everybody, unseal));
+      unsealRecord = await stage.perform(renderBuiltInRehearsalScript(init, everybody, unseal));
     }
     // The next command on a kept cluster needs an active node, and the election follows the unseal.
     if (options.keep) await waitForActivePeer({ cluster: { name: 'rehearsal', peers }, signal }, hasUnsealedStandby);

@@ -21,7 +21,7 @@ export const REHEARSAL_CLUSTER = 'rehearsal';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const pgpOf = ({ pgpFile, fingerprint }: SimulatedCustodian): Fields => ({ file: pgpFile, fingerprint });
+const toPgpFields = ({ pgpFile, fingerprint }: SimulatedCustodian): Fields => ({ file: pgpFile, fingerprint });
 
 /** Renders `script` with the simulated participants' keys and with `changes`. Undefined fields are omitted. */
 function renderRehearsalScript(
@@ -35,7 +35,7 @@ function renderRehearsalScript(
   });
   const custodians = listCeremonyScriptCustodians(script).map((one) => ({
     ...withSsh(one),
-    pgp: pgpOf(getSimulatedCustodian(people, one.name)),
+    pgp: toPgpFields(getSimulatedCustodian(people, one.name)),
   }));
   const rehearsed = {
     ...script,
@@ -91,13 +91,13 @@ export function renderRehearsalInitScript(
   ];
   return renderRehearsalScript(init, people, {
     'first-writes': withLocalAudit(writes, PEER_FILES.audit),
-    'root-token': { pgp: pgpOf(getSimulatedCustodian(people, init.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME)) },
+    'root-token': { pgp: toPgpFields(getSimulatedCustodian(people, init.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME)) },
     'insecure-plain-shares': false,
     'ceremony-login': login?.method === 'approle' ? { ...login, 'secret-id-file': secretIdFile } : login,
   });
 }
 
-interface StandIns {
+interface ScriptSubstitutes {
   /** The record that a recovery starts from. */
   readonly failedRotation?: string | undefined;
   /** A snapshot of the temporary cluster. */
@@ -110,7 +110,7 @@ interface StandIns {
 export function renderRehearsalCeremonyScript(
   script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
-  { failedRotation, savedSnapshot, trial }: StandIns = {},
+  { failedRotation, savedSnapshot, trial }: ScriptSubstitutes = {},
 ): string {
   const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: RootTokenPlan };
   const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
@@ -156,7 +156,7 @@ export function renderRehearsalCeremonyScript(
 }
 
 /** Renders the script of a ceremony that the rehearsal adds, such as an unseal, with the init's administrator. */
-export function renderSupportingCeremonyScript(
+export function renderBuiltInRehearsalScript(
   init: InitScript,
   people: readonly SimulatedCustodian[],
   fields: Fields,

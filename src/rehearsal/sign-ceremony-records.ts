@@ -9,7 +9,7 @@ import { readTextFile } from '../core/files/files.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
 
-interface Signing {
+interface SigningOptions {
   readonly everybody: readonly SimulatedCustodian[];
   /** The file for the public keys, outside of the records. It must not exist. */
   readonly allowedSigners: string;
@@ -23,7 +23,7 @@ interface Signing {
  */
 export async function signAndVerifyRecords(
   folders: readonly string[],
-  { everybody, allowedSigners, sshKeygen, signal }: Signing,
+  { everybody, allowedSigners, sshKeygen, signal }: SigningOptions,
 ): Promise<boolean> {
   const keys = new Set<string>();
   const records = [];

@@ -1,4 +1,4 @@
-import type { ParticipantInteraction, ServerOperatorInstruction } from '../ceremony/people/participant-prompts.ts';
+import type { ParticipantInteraction, ManualServerTask } from '../ceremony/people/participant-prompts.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { replaceSealStanzas } from '../local-cluster/cluster-files.ts';
@@ -25,7 +25,7 @@ export function withSimulatedOperator(
 }
 
 async function perform(
-  task: ServerOperatorInstruction,
+  task: ManualServerTask,
   cluster: ThrowawayCluster,
   stanzas?: SealMigrationStanzas,
 ): Promise<void> {

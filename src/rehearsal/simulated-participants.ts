@@ -18,7 +18,7 @@ export interface CustodianWithShareFile {
   readonly shareFile: string;
 }
 
-interface MadeUpPeopleOptions {
+interface SimulatedParticipantOptions {
   /** All participants with a key: the custodians, and the recipient of the root token. */
   readonly everybody: readonly SimulatedCustodian[];
   /** Returns the custodians who answer a request, in order. */
@@ -30,7 +30,7 @@ interface MadeUpPeopleOptions {
 }
 
 /** Creates participants who decrypt with their own GnuPG homes and answer all prompts automatically. */
-export function createSimulatedParticipants(options: MadeUpPeopleOptions): ParticipantInteraction {
+export function createSimulatedParticipants(options: SimulatedParticipantOptions): ParticipantInteraction {
   const { gpg, signal } = options;
 
   const decrypt = (name: string, message: Uint8Array): Promise<Secret> =>
@@ -63,8 +63,8 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
       if (person === undefined) throw new QuorateError('bug', `no rehearsal participant can decrypt ${what}`);
       return gpg.decrypt(message, { home: person.gnupgHome, signal });
     },
-    newPassword: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
-    password: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
+    newPassword: () => Promise.resolve(Secret.fromText(REHEARSAL_PASSWORD)),
+    password: () => Promise.resolve(Secret.fromText(REHEARSAL_PASSWORD)),
     act: ({ fields }) =>
       Promise.resolve(
         Object.fromEntries(fields.map((field) => [field, isPromptForObjections(field) ? 'none' : 'rehearsed'])),
@@ -75,4 +75,4 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
 }
 
 /** Not a secret: the cluster is temporary. */
-const MADE_UP_PASSWORD = 'a rehearsal only';
+const REHEARSAL_PASSWORD = 'a rehearsal only';

@@ -17,15 +17,15 @@ export interface SecretMetadataScan {
   /** The secrets that have a current value, sorted by path. */
   readonly secrets: readonly SecretMetadata[];
   /** The paths that could not be checked. A path with a trailing slash covers a whole folder. */
-  readonly unread: readonly Unread[];
+  readonly unread: readonly UnreadPath[];
 }
 
-interface Unread {
+interface UnreadPath {
   readonly path: string;
   readonly why: string;
 }
 
-interface SurveyOptions {
+interface ScanOptions {
   readonly signal: AbortSignal;
   /** Milliseconds since 1970, by the server's clock. */
   readonly now: number;
@@ -50,10 +50,10 @@ interface KvLocation {
 export async function scanSecretMetadata(
   asker: VaultRequester,
   paths: readonly string[],
-  options: SurveyOptions,
+  options: ScanOptions,
 ): Promise<SecretMetadataScan> {
   const { signal, now, progress } = options;
-  const unread: Unread[] = [];
+  const unread: UnreadPath[] = [];
   const places: KvLocation[] = [];
   const begin = ({ mount, isVersioned }: KvMount, path: string): void => {
     if (isVersioned) places.push({ mount, rest: path.slice(mount.length + 1), isNamed: true });

@@ -103,7 +103,7 @@ export async function compareCapabilitiesWithServer(
       const holder = createHash('sha256').update(buildTemplateCacheKey(credential)).digest('hex').slice(0, 32);
       const who = rendered ? `-${holder}` : '';
       const inner = rendered ? `-${getPolicyNamespace(key).replaceAll('/', '.')}` : '';
-      const text = (): string => (rendered ? renderedText(world, key, credential, place) : rawText(world, key));
+      const text = (): string => (rendered ? renderPolicyText(world, key, credential, place) : getExportedPolicyText(world, key));
       return load(home, place, `${prefix}-${getPolicyName(key)}${inner}${who}`.toLowerCase(), text);
     });
     if (names.length === 0) return [];
@@ -158,13 +158,13 @@ function isTemplate(world: ClusterAccessModel, key: NamespacedPolicyName): boole
   return world.policies.get(key)?.rules.some(({ path }) => isTemplatedPath(path)) === true;
 }
 
-function rawText(world: ClusterAccessModel, key: NamespacedPolicyName): string {
+function getExportedPolicyText(world: ClusterAccessModel, key: NamespacedPolicyName): string {
   const own = world.namespace(getPolicyNamespace(key));
   return own?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
 }
 
 /** Renders a policy's parsed rules for one holder, with paths relative to the namespace `place`. */
-function renderedText(
+function renderPolicyText(
   world: ClusterAccessModel,
   key: NamespacedPolicyName,
   credential: SimulatedVaultToken,
@@ -184,7 +184,7 @@ function renderedText(
 /**
  * Collects a proof's distinct capability queries by credential, and adds the paths of all shares for each credential.
  */
-export function createCapabilityQueryCollector({ wallets }: WalletTopology): {
+export function collectCrossCheckQueries({ wallets }: WalletTopology): {
   readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   readonly all: () => readonly CapabilityQuery[];
 } {

@@ -55,7 +55,7 @@ export function formatAlertReport(alerts: readonly Alert[], colours: Colours): s
   const worst = ([first]: readonly Alert[]): number => ORDER.indexOf(first?.finding.severity ?? 'info');
   const sorted = [...groups.values()].toSorted((one, other) => worst(one) - worst(other));
   return sorted.flatMap((group) => [
-    ...group.slice(0, 1).flatMap(({ finding }) => ruleLines(finding, colours)),
+    ...group.slice(0, 1).flatMap(({ finding }) => formatRuleHeading(finding, colours)),
     ...group.flatMap(formatAlertDetails),
     '',
   ]);
@@ -63,11 +63,11 @@ export function formatAlertReport(alerts: readonly Alert[], colours: Colours): s
 
 /** Formats a single alert event. */
 export function formatAlertEvent(alert: Alert, colours: Colours): string[] {
-  if (alert.state === 'opened') return [...ruleLines(alert.finding, colours), ...formatAlertDetails(alert), ''];
+  if (alert.state === 'opened') return [...formatRuleHeading(alert.finding, colours), ...formatAlertDetails(alert), ''];
   return [...wrapWithHangingIndent(`${'resolved'.padEnd(8)}  `, `${alert.finding.rule}: ${alert.finding.what}`), ''];
 }
 
-function ruleLines({ rule, severity, why, next }: WatchFinding, colours: Colours): string[] {
+function formatRuleHeading({ rule, severity, why, next }: WatchFinding, colours: Colours): string[] {
   return [
     ...wrapWithHangingIndent(`${colours[COLOUR[severity]](severity.toUpperCase().padEnd(8))}  `, `${rule}: ${why}`),
     ...wrapWithHangingIndent(`${INDENT}-> `, next),
@@ -76,11 +76,11 @@ function ruleLines({ rule, severity, why, next }: WatchFinding, colours: Colours
 
 function formatAlertDetails({ finding, first, last, count }: Alert): string[] {
   const { who, from, what } = finding;
-  const times = count === 1 ? [] : [`${count} times until ${showTime(last)}`];
+  const times = count === 1 ? [] : [`${count} times until ${formatUtcTime(last)}`];
   const whose = who ?? (from === undefined ? [] : 'unauthenticated');
   const rest = [...times, whose, from === undefined ? [] : `from ${from}`].flat().join(', ');
   return [
-    ...wrapWithHangingIndent(`${showTime(first)}  `, what),
+    ...wrapWithHangingIndent(`${formatUtcTime(first)}  `, what),
     ...(rest === '' ? [] : wrapWithHangingIndent(' '.repeat(21), rest)),
   ];
 }
@@ -88,4 +88,4 @@ function formatAlertDetails({ finding, first, last, count }: Alert): string[] {
 const INDENT = ' '.repeat(10);
 
 /** Formats a time in UTC, like the logs. */
-const showTime = (at: number): string => new Date(at).toISOString().slice(0, 19).replace('T', ' ');
+const formatUtcTime = (at: number): string => new Date(at).toISOString().slice(0, 19).replace('T', ' ');

@@ -10,16 +10,16 @@ const OPEN_FOR_WRITING = 0o200;
  */
 export function findDeletedLogs(logs: readonly string[]): ReadonlyMap<string, string> {
   const prefixes = logs.map(
-    (log) => [log, join(attempt(() => realpathSync(dirname(log))) ?? '', basename(log))] as const,
+    (log) => [log, join(ignoreErrors(() => realpathSync(dirname(log))) ?? '', basename(log))] as const,
   );
   const found = new Map<string, string>();
-  const pids = attempt(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? [];
+  const pids = ignoreErrors(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? [];
   for (const folder of pids.map((pid) => `/proc/${pid}/fd`)) {
-    for (const link of attempt(() => readdirSync(folder))?.map((name) => join(folder, name)) ?? []) {
-      const target = attempt(() => readlinkSync(link)) ?? '';
+    for (const link of ignoreErrors(() => readdirSync(folder))?.map((name) => join(folder, name)) ?? []) {
+      const target = ignoreErrors(() => readlinkSync(link)) ?? '';
       const [log] = target.endsWith(DELETED) ? (prefixes.find(([, prefix]) => isRotationOf(target, prefix)) ?? []) : [];
       if (log === undefined) continue;
-      if (((attempt(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) found.set(log, link);
+      if (((ignoreErrors(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) found.set(log, link);
     }
   }
   return found;
@@ -29,7 +29,7 @@ const isRotationOf = (target: string, log: string): boolean =>
   target.startsWith(log) && /^[ ._-]/.test(target.slice(log.length));
 
 /** Ignores errors: processes and their descriptors disappear during the search, and most belong to other users. */
-function attempt<T>(read: () => T): T | undefined {
+function ignoreErrors<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

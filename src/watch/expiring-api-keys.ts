@@ -27,7 +27,7 @@ const LIST_FAILED_ADVICE: AlertRuleTemplate = {
 };
 
 /** Paths that issue or revoke a secret ID or a client certificate. */
-const CHANGE = /^auth\/.+\/(?:custom-secret-id|secret-id|destroy|crls\/.+)$|\/sign\//;
+const KEY_CHANGE_PATH = /^auth\/.+\/(?:custom-secret-id|secret-id|destroy|crls\/.+)$|\/sign\//;
 
 /** A valid API key. Times are milliseconds since 1970. */
 export interface WatchedApiKey {
@@ -41,9 +41,9 @@ export interface WatchedApiKey {
   readonly isDue: boolean;
 }
 
-const told = v.strictObject({ role: v.string(), holder: v.optional(v.string()), expires: v.number() });
-type AlertedKey = v.InferOutput<typeof told>;
-const saved = v.array(v.tuple([v.string(), told]));
+const alertedKeySchema = v.strictObject({ role: v.string(), holder: v.optional(v.string()), expires: v.number() });
+type AlertedKey = v.InferOutput<typeof alertedKeySchema>;
+const saved = v.array(v.tuple([v.string(), alertedKeySchema]));
 
 /** Alerts on API keys that are about to expire, until they are replaced or revoked. */
 export class ExpiringApiKeyRule implements WatchRule {
@@ -61,7 +61,7 @@ export class ExpiringApiKeyRule implements WatchRule {
 
   /** Schedules an early check after a key change, so that the alert is resolved without an hour's delay. */
   see(entry: AuditEntry): void {
-    const isChange = isWriteRequest(entry) && CHANGE.test(entry.request.path);
+    const isChange = isWriteRequest(entry) && KEY_CHANGE_PATH.test(entry.request.path);
     if (isChange && this.#told.size > 0) this.#due = Math.min(this.#due, Date.now() + RECHECK_INTERVAL_MS);
   }
 

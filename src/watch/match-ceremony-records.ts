@@ -1,12 +1,12 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/load-ceremony-records.ts';
-import { PlannedVaultChangeRecords } from '../vault/setup/planned-change-records.ts';
+import { SetupAnnouncements } from '../vault/setup/planned-change-records.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { WatchRule } from './rule.ts';
 
 /** The rules that a ceremony's own requests can trigger. */
-const RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path', 'key-material']);
+const CEREMONY_RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path', 'key-material']);
 /** How long a finding is deferred, because a request reaches the audit log before it reaches the record. */
 const RECORD_WAIT_MS = 3000;
 /** More findings than any ceremony causes at once. */
@@ -21,14 +21,14 @@ interface DeferredFinding {
 /** Matches findings to ceremony records and to the changes that setup commands have announced. */
 export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
-  readonly #setups: PlannedVaultChangeRecords;
+  readonly #setups: SetupAnnouncements;
   readonly #folder: string;
 
   /** @param folder the records folder. */
   constructor(folder: string) {
     this.#folder = folder;
     this.#records = new RecordedCeremonies(folder);
-    this.#setups = new PlannedVaultChangeRecords(folder);
+    this.#setups = new SetupAnnouncements(folder);
   }
 
   /**
@@ -47,7 +47,7 @@ export class CeremonyRecordMatcher {
 
   explain(finding: WatchFinding, entry: AuditEntry): boolean {
     if (finding.rule === 'configuration' && this.#setups.commandOf(entry) !== undefined) return true;
-    return RULES.has(finding.rule) && this.#records.ceremonyOf(entry) !== undefined;
+    return CEREMONY_RULES.has(finding.rule) && this.#records.ceremonyOf(entry) !== undefined;
   }
 
   /** Reports whether a ceremony recorded this nonce, for operations that appear in no audit log. */
@@ -77,7 +77,7 @@ export async function loadCeremonyRecordMatcher(
 }
 
 /** While logs are followed, defers findings that a ceremony may explain until its record has had time to be written. */
-export class FindingsAwaitingCeremonyRecord implements WatchRule {
+export class DeferredFindingQueue implements WatchRule {
   readonly #ceremonies: CeremonyRecordMatcher;
   #held: readonly DeferredFinding[] = [];
 
@@ -88,7 +88,7 @@ export class FindingsAwaitingCeremonyRecord implements WatchRule {
   /** Reports whether a finding is suppressed or deferred. */
   readonly takes = (finding: WatchFinding, entry: AuditEntry): boolean => {
     if (this.#ceremonies.explain(finding, entry)) return true;
-    if (!RULES.has(finding.rule) || this.#held.length >= MAX_DEFERRED_FINDINGS) return false;
+    if (!CEREMONY_RULES.has(finding.rule) || this.#held.length >= MAX_DEFERRED_FINDINGS) return false;
     this.#held = [...this.#held, { finding, entry, since: Date.now() }];
     return true;
   };

@@ -10,7 +10,7 @@ export const MISSING_LOG_ADVICE: AlertRuleTemplate = {
   why: "The server's requests are not being written to a readable audit log.",
   next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
-const GAP: AlertRuleTemplate = {
+const AUDIT_GAP_ADVICE: AlertRuleTemplate = {
   rule: 'audit-gap',
   severity: 'critical',
   why: 'The requests in the missing or unreadable lines were not evaluated. An attacker may have altered the log to hide them.',
@@ -34,7 +34,7 @@ export function createMissingLogFinding(log: string, state: 'missing' | 'deleted
 }
 
 export const createLostLogLinesFinding = (log: string, at: number): WatchFinding => ({
-  ...GAP,
+  ...AUDIT_GAP_ADVICE,
   // Each loss is a separate alert.
   subject: `${log} ${at}`,
   what: `lines of ${log} were removed before they could be read`,
@@ -43,7 +43,7 @@ export const createLostLogLinesFinding = (log: string, at: number): WatchFinding
 });
 
 export const createUnreadableLogLinesFinding = (log: string, count: number, at: number): WatchFinding => ({
-  ...GAP,
+  ...AUDIT_GAP_ADVICE,
   subject: `${log} damaged`,
   what: `${log} has damaged lines: ${count}`,
   next: `${UNREADABLE_LOG_HINT} If no collector is at fault, find out who changed the file. Run quorate watch --once to locate the first damaged line.`,

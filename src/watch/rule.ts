@@ -37,7 +37,7 @@ export interface WatchRule {
 export type AlertRuleTemplate = Pick<WatchFinding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
 
 /** Creates a finding from an audit entry, with the request's client, address and time. */
-export function createRequestFinding(
+export function createFindingFromEntry(
   advice: AlertRuleTemplate,
   entry: AuditEntry,
   at: number,

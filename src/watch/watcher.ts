@@ -18,8 +18,8 @@ export const isCanaryRequest = ({ request }: AuditEntry): boolean => request.pat
 
 const VAULT_OPERATION = /^sys\/(?:rekey|rekey-recovery-key|generate-root)\//;
 /** Keys of additional state, stored with that of the rules. Their space avoids collisions with rule names. */
-const OPERATIONS = 'operation starts';
-const UNANSWERED = 'unanswered requests';
+const OPERATIONS_STATE_KEY = 'operation starts';
+const UNANSWERED_STATE_KEY = 'unanswered requests';
 
 /** A watcher's saved state, as JSON. */
 export interface WatcherState {
@@ -62,11 +62,11 @@ export class AuditLogWatcher {
     this.#isRecorded = isRecorded;
     this.#tell = tell;
     this.#alerts = new AlertTracker(memory?.alerts);
-    this.#operations.restore(memory?.rules[OPERATIONS]);
+    this.#operations.restore(memory?.rules[OPERATIONS_STATE_KEY]);
     for (const [name, rule] of Object.entries(rules)) {
       if (memory?.rules[name] !== undefined) rule.restore?.(memory.rules[name]);
     }
-    this.#unanswered.restore(memory?.rules[UNANSWERED], Date.now());
+    this.#unanswered.restore(memory?.rules[UNANSWERED_STATE_KEY], Date.now());
   }
 
   /** @param now the clock by which responses become overdue: that of `pass` while logs are followed. */
@@ -121,8 +121,8 @@ export class AuditLogWatcher {
   save(): WatcherState {
     const remembering: Record<string, Pick<WatchRule, 'save'>> = {
       ...this.#rules,
-      [OPERATIONS]: this.#operations,
-      [UNANSWERED]: this.#unanswered,
+      [OPERATIONS_STATE_KEY]: this.#operations,
+      [UNANSWERED_STATE_KEY]: this.#unanswered,
     };
     const rules = Object.entries(remembering).map(([name, rule]) => [name, rule.save?.()] as const);
     return { alerts: this.#alerts.open, rules: Object.fromEntries(rules.filter(([, saved]) => saved !== undefined)) };

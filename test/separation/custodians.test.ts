@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
-  type ShareAccessQuorum,
+  type ShareReaders,
   findSmallestColludingSet,
 } from '../../src/separation/custodians/smallest-colluding-set.ts';
 import type { ShareSeparationProof } from '../../src/separation/access-analysis/findings.ts';
@@ -123,7 +123,7 @@ it('finds a set as small as trying all subsets does', () => {
   const ids = [...'abcdefgh'];
   for (let seed = 0; seed < 200; seed += 1) {
     const next = random(seed);
-    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): ShareAccessQuorum => ({
+    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): ShareReaders => ({
       node,
       kind: 'backup',
       threshold: 1 + Math.floor(next() * 3),

@@ -1,6 +1,6 @@
 import { parseSync, Visitor } from 'rolldown/utils';
 import { describe, expect, it } from 'vitest';
-import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../src/vault/api/endpoints.ts';
+import { CUSTOM_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../src/vault/api/endpoints.ts';
 import { readTracked, trackedFiles } from './source-tree.ts';
 
 const sources = trackedFiles().filter((path) => /^src\/.*\.ts$/.test(path) && !path.startsWith('src/vault/api/'));
@@ -80,7 +80,7 @@ describe('the table of endpoints', () => {
     const statements = callers
       .flatMap((source) => source.split(';\n'))
       .filter((statement) => /apiCall\(|Path\(|command\b/.test(statement));
-    const names = Object.keys({ ...NODE_VAULT_ENDPOINTS, ...ADDED_ENDPOINTS });
+    const names = Object.keys({ ...NODE_VAULT_ENDPOINTS, ...CUSTOM_ENDPOINTS });
     expect(names.filter((name) => !statements.some((statement) => statement.includes(`'${name}'`)))).toEqual([]);
   });
 });

@@ -58,7 +58,7 @@ export const command = defineCommand({
     const examined: RoleFindings[] = [];
     for (const { name, path, examine } of patients.filter((one) => wanted.length === 0 || wanted.includes(one.name))) {
       const findings = await output.progress(`checking ${path}`, examine);
-      if (signal.aborted) throw interrupted(findings);
+      if (signal.aborted) throw createInterruptedError(findings);
       examined.push({ role: name, path, findings });
     }
     const isBad = examined.some(({ findings }) => hasErrorFinding(findings));
@@ -119,7 +119,7 @@ function checkNames(
 }
 
 /** Builds the error for an interrupted run, naming any test credentials that cleanup failed to revoke. */
-function interrupted(findings: readonly Finding[]): QuorateError {
+function createInterruptedError(findings: readonly Finding[]): QuorateError {
   const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
   if (left.length === 0) return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
   return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ message }) => message).join('; ')}`, {

@@ -5,7 +5,7 @@ import { renderChange } from '../../cli/confirm-setup-changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import {
-  findStaleResourcesIfPermitted,
+  findStaleResourcesOrWarn,
   applyVaultSetupFile,
   type ServerSetupPlan,
 } from '../../cli/apply-vault-setup-file.ts';
@@ -80,7 +80,7 @@ export const command = defineCommand({
     const target: ServerSetupPlan = {
       session,
       changes,
-      leftovers: await findStaleResourcesIfPermitted(context, 'roles', () =>
+      leftovers: await findStaleResourcesOrWarn(context, 'roles', () =>
         findObsoleteAuthRolesAndPolicies(session, setup, signal),
       ),
       announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate access setup', paths),

@@ -30,7 +30,7 @@ import { compareCapabilities } from './capabilities.ts';
 import { TestTokenRevoker } from './test-token-cleanup.ts';
 
 /** Owner name of the test keys. */
-const HOLDER = 'quorate access doctor';
+const TEST_KEY_OWNER = 'quorate access doctor';
 
 /** Checks an auth role: issues a key, logs in, compares capabilities, then revokes everything and verifies that. */
 export async function checkAuthRole(
@@ -65,7 +65,7 @@ export async function checkAuthRole(
         keys = await openRole(session, role);
         const { keyTtl } = keys.role;
         const wanted = {
-          holder: HOLDER,
+          holder: TEST_KEY_OWNER,
           ttl: Math.min(TEST_CREDENTIAL_TTL_SECONDS, keyTtl === 0 ? TEST_CREDENTIAL_TTL_SECONDS : keyTtl),
           networks: [],
         };
@@ -199,7 +199,7 @@ async function findLeftovers(role: RoleApiKeyClient): Promise<readonly Finding[]
     const fix = `quorate access key revoke ${at.role} ${accessor}`;
     if (expires === undefined)
       return [errorFinding('key', `key ${accessor} of ${holder ?? 'an unknown owner'} never expires`, fix)];
-    if (holder !== HOLDER) return [];
+    if (holder !== TEST_KEY_OWNER) return [];
     const text = `test key ${accessor} is from another run of quorate access doctor and is valid until ${new Date(expires).toISOString()}`;
     return [warningFinding('key', text, `If quorate access doctor is not running elsewhere, revoke the key: ${fix}`)];
   });

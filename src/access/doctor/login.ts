@@ -21,7 +21,7 @@ interface LoginTestResult {
  * A login attempt. Returns `elsewhere` if this machine is outside the role's networks, and `unseen` if the client
  * certificate does not reach the server.
  */
-type Attempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
+type LoginAttempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
 
 /** A way to log in to an existing role. */
 export interface TestLoginMethod {
@@ -29,7 +29,7 @@ export interface TestLoginMethod {
   readonly what: string;
   /** The networks that the role allows. */
   readonly networks: readonly string[];
-  readonly attempt: Attempt;
+  readonly attempt: LoginAttempt;
 }
 
 /**
@@ -77,11 +77,11 @@ export const createApiKeyTestLogin = (
 ): TestLoginMethod => ({
   ...{ what: 'the key', networks },
   attempt:
-    roleId === undefined ? createCertLoginAttempt(at, { clientIdentity: secret }) : withSecretId(at, roleId, secret),
+    roleId === undefined ? createCertLoginAttempt(at, { clientIdentity: secret }) : createAppRoleLoginAttempt(at, roleId, secret),
 });
 
-const withSecretId =
-  ({ mount }: AuthRoleRef, roleId: string, secret: Secret): Attempt =>
+const createAppRoleLoginAttempt =
+  ({ mount }: AuthRoleRef, roleId: string, secret: Secret): LoginAttempt =>
   async (peer, options) => {
     const seen = { isElsewhere: false };
     const body = { role_id: roleId, secret_id: secret };
@@ -107,7 +107,7 @@ const withSecretId =
  * @throws QuorateError as `createApiKeyTestLogin`.
  */
 export const createCertLoginAttempt =
-  ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): Attempt =>
+  ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): LoginAttempt =>
   async (peer, options) => {
     const own = connectPeer({ ...peer.settings, ...shown });
     const understand = explainCertLoginFailure(own, { method: 'cert', mount, role });

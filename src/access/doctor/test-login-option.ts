@@ -39,29 +39,29 @@ export function parseTestLoginOptions(
     const networks = role.network ?? network;
     const way =
       auth.method === 'jwt'
-        ? { what: 'the token', attempt: withToken(auth, env, networks.length > 0) }
-        : { what: 'the certificate', attempt: withFiles(auth, role.name) };
+        ? { what: 'the token', attempt: createJwtLoginAttempt(auth, env, networks.length > 0) }
+        : { what: 'the certificate', attempt: createCertFileLoginAttempt(auth, role.name) };
     given.set(role.name, { ...way, networks });
   }
   return given;
 }
 
 // Never retry the login: a token whose response was lost looks like those of jobs with the same certificate or JWT.
-const ONCE = { repeatable: false };
+const NO_RETRY = { repeatable: false };
 
-const withFiles =
+const createCertFileLoginAttempt =
   ({ mount, certificate, key }: AuthMethodSettings<'cert'>, role: string): TestLoginMethod['attempt'] =>
   (peer, options) =>
     createCertLoginAttempt({ mount, role }, omitUndefined({ clientCertificate: certificate, clientKey: key }))(peer, {
       ...options,
-      ...ONCE,
+      ...NO_RETRY,
     });
 
-const withToken =
+const createJwtLoginAttempt =
   (auth: AuthMethodSettings<'jwt'>, env: Environment, isBound: boolean): TestLoginMethod['attempt'] =>
   async (peer, options) => {
     try {
-      return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...ONCE });
+      return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...NO_RETRY });
     } catch (error) {
       // Servers report a disallowed network only as a plain 403.
       if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';

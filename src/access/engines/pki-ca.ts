@@ -11,7 +11,7 @@ import {
   createUnchangedPlanEntry,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
-  createPlannedChangeWithCallback,
+  createCustomChange,
 } from './setup-plan-helpers.ts';
 import { readDefaultIssuer, findIssuerByCertificate, findManagedPkiCaKey, type PkiIssuer } from './pki-issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
@@ -28,7 +28,7 @@ interface PkiCaContext {
   readonly name: string;
 }
 
-const KEY = { key_name: QUORATE_ISSUER_NAME, key_type: 'ec', key_bits: 256 } as const;
+const CA_KEY_PARAMETERS = { key_name: QUORATE_ISSUER_NAME, key_type: 'ec', key_bits: 256 } as const;
 
 /**
  * Plans a PKI engine's CA. An existing CA is never replaced by one with a different key.
@@ -81,8 +81,8 @@ function planRootCa(
     if (current.certificate.toLegacyObject().subject.CN === name) return createUnchangedPlanEntry(path);
     throw differentCaError(mount, current);
   }
-  const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...KEY, ttl: lifetime };
-  return createPlannedChangeWithCallback({
+  const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...CA_KEY_PARAMETERS, ttl: lifetime };
+  return createCustomChange({
     path,
     lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
@@ -108,7 +108,7 @@ function planIntermediateCsr(
       hint: 'Move the CSR file away, or name another file under request in the setup file.',
     });
   }
-  const key = createPlannedChangeWithCallback({
+  const key = createCustomChange({
     path: making,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
@@ -116,13 +116,13 @@ function planIntermediateCsr(
         session,
         {
           path: making,
-          body: { common_name: name, ...KEY },
+          body: { common_name: name, ...CA_KEY_PARAMETERS },
           look: async () => (await findManagedPkiCaKey(session, mount, signal)) !== undefined,
         },
         signal,
       ),
   });
-  const request = createPlannedChangeWithCallback({
+  const request = createCustomChange({
     path: asking,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
@@ -151,7 +151,7 @@ function planCaImport(
   const choosing = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
-    createPlannedChangeWithCallback({
+    createCustomChange({
       path: importing,
       state,
       lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
@@ -166,7 +166,7 @@ function planCaImport(
           signal,
         ),
     }),
-    createPlannedChangeWithCallback({
+    createCustomChange({
       path: choosing,
       state,
       lines: ['+ set this certificate as the default issuer'],

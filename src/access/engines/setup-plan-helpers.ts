@@ -17,7 +17,7 @@ interface CustomChangeSpec {
   readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const createPlannedChangeWithCallback = ({
+export const createCustomChange = ({
   path,
   lines,
   state = 'new',

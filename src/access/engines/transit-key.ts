@@ -5,7 +5,7 @@ import type { ResourceChange } from '../../vault/setup/diff.ts';
 import {
   createUnchangedPlanEntry,
   createResourceAndVerify,
-  createPlannedChangeWithCallback,
+  createCustomChange,
 } from './setup-plan-helpers.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
@@ -20,7 +20,7 @@ interface LiveKey {
 
 export const transitKeyPath = ({ mount, name }: TransitKeyConfig): string => `${mount}/keys/${name}`;
 
-const rotation = (seconds: number): string =>
+const describeRotation = (seconds: number): string =>
   seconds === 0 ? 'no automatic rotation' : `rotated every ${formatDuration(seconds)}`;
 
 /**
@@ -38,9 +38,9 @@ export async function planTransitKey(
   const { type, 'rotate-every': every = 0 } = key;
   const live = await look();
   if (live === null) {
-    return createPlannedChangeWithCallback({
+    return createCustomChange({
       path,
-      lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
+      lines: [`+ a non-exportable transit key: ${type}, ${describeRotation(every)}`],
       make: (ending) => {
         const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
         return createResourceAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
@@ -60,10 +60,10 @@ export async function planTransitKey(
   const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
   if (isRight(live)) return createUnchangedPlanEntry(path);
   const deletable = live.deletion_allowed ? ', deletion allowed' : '';
-  return createPlannedChangeWithCallback({
+  return createCustomChange({
     path,
     state: 'changed',
-    lines: [`- ${rotation(live.auto_rotate_period)}${deletable}`, `+ ${rotation(every)}`],
+    lines: [`- ${describeRotation(live.auto_rotate_period)}${deletable}`, `+ ${describeRotation(every)}`],
     make: (ending) => {
       const body = { auto_rotate_period: `${every}s`, deletion_allowed: false };
       return createResourceAndVerify(

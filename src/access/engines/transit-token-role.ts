@@ -4,7 +4,7 @@ import type { AccessSetupFile } from '../setup-file-schema.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 /** Operations allowed with a signing key and with an encryption key. A chosen hash algorithm is part of the path. */
-const USES = { sign: ['sign', 'verify'], encrypt: ['encrypt', 'decrypt', 'rewrap'] } as const;
+const TRANSIT_OPERATIONS = { sign: ['sign', 'verify'], encrypt: ['encrypt', 'decrypt', 'rewrap'] } as const;
 
 export const isSigningKey = ({ type }: TransitKeyConfig): boolean => /^(?:ed25519|ecdsa)/.test(type);
 
@@ -12,8 +12,8 @@ export const isSigningKey = ({ type }: TransitKeyConfig): boolean => /^(?:ed2551
 export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule[] {
   const { mount, name } = key;
   return [
-    ...(isSigningKey(key) ? USES.sign : USES.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
-    ...(isSigningKey(key) ? USES.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
+    ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign : TRANSIT_OPERATIONS.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
+    ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
     // Exposes the key's type, versions and public keys.
     [`${mount}/keys/${name}`, 'read'],
     ['auth/token/renew-self', 'update'],

@@ -89,7 +89,7 @@ export async function openCustodianKeys(context: CommandContext, options: KeyOpt
         announceGpgPrompt(context, { object: 'your share or ticket (Vault token)' });
       const { gpg } = await context.programs();
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
-      return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
+      return withTerminalEcho(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
         if (identity === undefined || !isQuorateError(error, 'program-missing')) throw error;
         throw new QuorateError(
           'share-undecryptable',
@@ -113,7 +113,7 @@ async function isForIdentity(message: Uint8Array, identity: CustodianIdentity): 
 }
 
 /** Restores terminal echo during `work`, so that another program can prompt. */
-async function lendTerminal<T>(context: CommandContext, options: KeyOptions, work: () => Promise<T>): Promise<T> {
+async function withTerminalEcho<T>(context: CommandContext, options: KeyOptions, work: () => Promise<T>): Promise<T> {
   if (options.quietsTerminal === false) return work();
   context.prompts.quiet(false);
   try {
@@ -132,7 +132,7 @@ async function unlockIdentity(
   const file = await readFileWithLimit(identity.secretKeyFile);
   const key =
     identity.protection === 'age'
-      ? await lendTerminal(context, options, () => unlockWithAge(context, identity, file))
+      ? await withTerminalEcho(context, options, () => unlockWithAge(context, identity, file))
       : await unlockWithPassphrase(context, file, options, question);
   if (key?.fingerprint === identity.pgp) return key;
   key?.wipe();

@@ -30,7 +30,7 @@ interface TerminalParticipantsOptions {
   readonly reset?: boolean;
 }
 
-const DONE = { answers: ['yes', 'ok', 'done'] };
+const DONE_ANSWERS = { answers: ['yes', 'ok', 'done'] };
 const STOP = Symbol('stop');
 /** A symbol, because the list prompt would treat `undefined` as its initial choice. */
 const OTHER_CUSTODIAN = Symbol('somebody else');
@@ -172,12 +172,12 @@ export function createTerminalParticipantPrompts(
       output.say();
       for (const line of wrapLines(say)) output.say(output.paint.strong(line));
       const answers: Record<string, string> = {};
-      for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: fitsRecord });
+      for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: checkRecordTextLength });
       // Reject other text: it would look like a note for the record, but be lost.
       const check = (text: string): true | string =>
         /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) ||
         'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
-      if (fields.length === 0) await prompts.text('Press enter when it is done', { expects: DONE, check });
+      if (fields.length === 0) await prompts.text('Press enter when it is done', { expects: DONE_ANSWERS, check });
       return answers;
     },
 
@@ -217,7 +217,7 @@ function makeCancelRetryable(
 }
 
 /** Checks an answer against the record's length limit. */
-const fitsRecord = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
+const checkRecordTextLength = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
 
 /** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */
 function withCustodianKey(context: CommandContext, gpg: ExternalPrograms['gpg']): ExternalPrograms['gpg'] {

@@ -117,7 +117,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
     // No abort signal: nothing may interrupt between acquiring the lock and recording it.
     await withLeaderRetry(run, (session) =>
       acquireCeremonyLock(session, claim, options).catch((error: unknown) => {
-        if (isUnsettled(error)) seen.unsettled = true;
+        if (isOutcomeUnknown(error)) seen.unsettled = true;
         throw error;
       }),
     );
@@ -185,12 +185,12 @@ export async function storeNonceInCeremonyLock(
   try {
     await writeOperationNonceToLock(leadership.session, buildLockHolder(run), nonce, { signal: run.signal });
   } catch (error) {
-    if (isUnsettled(error)) await leadership.check(run);
+    if (isOutcomeUnknown(error)) await leadership.check(run);
     if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) throw error;
   }
 }
 
-const isUnsettled = (error: unknown): boolean => isQuorateError(error) && UNKNOWN_OUTCOME_CODES.has(error.code);
+const isOutcomeUnknown = (error: unknown): boolean => isQuorateError(error) && UNKNOWN_OUTCOME_CODES.has(error.code);
 
 /**
  * Runs a lock operation on the cluster's active node, also in a namespace ceremony. Every such operation reads the lock
@@ -204,7 +204,7 @@ async function withLeaderRetry<T>(
     try {
       return await withPeerSession(run, await requireClusterLeader(run), (session) => use(session, attempt > 1));
     } catch (error) {
-      if (!isUnsettled(error) || attempt === MAX_LOCK_ATTEMPTS) throw error;
+      if (!isOutcomeUnknown(error) || attempt === MAX_LOCK_ATTEMPTS) throw error;
       await sleep(LOCK_RETRY_MS, undefined, { signal: run.signal });
     }
   }

@@ -14,9 +14,9 @@ import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/fi
 
 /** Location of the lock entry. The ceremony policy in ceremonies/init.yaml allows only this path. */
 export const CEREMONY_LOCK_LOCATION: KvV2Location = { mount: 'quorate', path: 'ceremony-lock' };
-const ENTRY = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
+const LOCK_API_PATH = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
 
-const claim = v.object({
+const lockHolderSchema = v.object({
   ceremony: v.pipe(v.string(), v.minLength(1)),
   kind: v.string(),
   who: v.string(),
@@ -26,7 +26,7 @@ const claim = v.object({
 /**
  * The lock's holder: the ceremony's id and kind, its administrator, and the server's nonce (empty until there is one).
  */
-export type CeremonyLockHolder = v.InferOutput<typeof claim>;
+export type CeremonyLockHolder = v.InferOutput<typeof lockHolderSchema>;
 
 type LockOptions = Pick<VaultRequestOptions, 'signal'>;
 
@@ -51,7 +51,7 @@ export function isLockRecordedAsHeld({ events }: Pick<CeremonyContext, 'events'>
 }
 
 /** The entry of a free lock. */
-const FREE: CeremonyLockHolder = { ceremony: '', kind: '', who: '', nonce: '' };
+const FREE_LOCK_ENTRY: CeremonyLockHolder = { ceremony: '', kind: '', who: '', nonce: '' };
 
 /**
  * Acquires the lock, or does nothing if this ceremony already holds it (after a resume). If a write's response is lost,
@@ -64,10 +64,10 @@ export async function acquireCeremonyLock(
   own: CeremonyLockHolder,
   options: AcquireOptions = {},
 ): Promise<void> {
-  await amend(session, options, async (holder) => {
+  await updateLockEntry(session, options, async (holder) => {
     if (holder === undefined) return own;
     if (holder.ceremony === own.ceremony) return undefined;
-    if (!(await (options.mayTakeOver?.(holder) ?? Promise.resolve(false)))) throw locked(holder);
+    if (!(await (options.mayTakeOver?.(holder) ?? Promise.resolve(false)))) throw ceremonyLockedError(holder);
     return own;
   });
 }
@@ -83,10 +83,10 @@ export async function writeOperationNonceToLock(
   nonce: string,
   options: LockOptions = {},
 ): Promise<void> {
-  await amend(session, options, (holder) => {
+  await updateLockEntry(session, options, (holder) => {
     if (holder === undefined)
       throw new QuorateError('ceremony-locked', 'the ceremony lock was released outside this ceremony');
-    if (holder.ceremony !== own.ceremony) throw locked(holder);
+    if (holder.ceremony !== own.ceremony) throw ceremonyLockedError(holder);
     return holder.nonce === nonce ? undefined : { ...holder, nonce };
   });
 }
@@ -101,10 +101,10 @@ export async function releaseCeremonyLock(
   own: Pick<CeremonyLockHolder, 'ceremony'>,
 ): Promise<boolean> {
   let mine = false;
-  await amend(session, {}, (holder) => {
+  await updateLockEntry(session, {}, (holder) => {
     if (holder?.ceremony !== own.ceremony) return undefined;
     mine = true;
-    return FREE;
+    return FREE_LOCK_ENTRY;
   });
   return mine;
 }
@@ -113,7 +113,7 @@ export async function releaseCeremonyLock(
  * Sets the entry to the holder that `change` returns; undefined leaves it unchanged.
  * @throws as `updateKvV2Entry`.
  */
-async function amend(
+async function updateLockEntry(
   session: PeerSession,
   { signal }: LockOptions,
   change: (
@@ -129,10 +129,10 @@ async function amend(
  */
 function parseHolder(data: unknown): CeremonyLockHolder | undefined {
   if (data === undefined) return undefined;
-  const read = v.safeParse(claim, data);
+  const read = v.safeParse(lockHolderSchema, data);
   if (read.success) return read.output;
   if ((data as { readonly ceremony?: unknown }).ceremony === '') return undefined;
-  throw new QuorateError('server-response', `${ENTRY} does not contain a valid ceremony lock`, {
+  throw new QuorateError('server-response', `${LOCK_API_PATH} does not contain a valid ceremony lock`, {
     hint: "Another client writes to the ceremony lock's KV path. Inspect the entry, and delete it while no ceremony is running.",
   });
 }
@@ -162,8 +162,8 @@ export async function checkCeremonyLock(session: PeerSession): Promise<Preflight
   if (state instanceof QuorateError) {
     return failedCheck(
       'lock',
-      `the token is not permitted to read the ceremony lock at ${ENTRY}`,
-      `Grant create, read and update on ${ENTRY} in the token's policy.`,
+      `the token is not permitted to read the ceremony lock at ${LOCK_API_PATH}`,
+      `Grant create, read and update on ${LOCK_API_PATH} in the token's policy.`,
     );
   }
   switch (state.kind) {
@@ -190,7 +190,7 @@ export function describeLockHolder({ ceremony, kind, who, nonce }: CeremonyLockH
   return `${ceremony} (${kind}), run by ${who}${nonce === '' ? '' : `, nonce ${nonce}`}`;
 }
 
-function locked(holder: CeremonyLockHolder): QuorateError {
+function ceremonyLockedError(holder: CeremonyLockHolder): QuorateError {
   return new QuorateError('ceremony-locked', `another ceremony holds the lock: ${describeLockHolder(holder)}`, {
     hint: 'Resume that ceremony, or wait until it finishes. --accept lock takes over the lock if no peer has a key operation in progress.',
   });

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
-import type { ServerOperatorInstruction } from '../people/participant-prompts.ts';
+import type { ManualServerTask } from '../people/participant-prompts.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 
 const MAX_PROMPTS = 5;
@@ -13,7 +13,7 @@ const POLL_INTERVAL_MS = 500;
 
 interface VerifiedManualStep {
   readonly say: string;
-  readonly task?: ServerOperatorInstruction;
+  readonly task?: ManualServerTask;
   /** Returns the remaining problem, or undefined once the step is done. */
   readonly why: () => Promise<string | undefined>;
 }
@@ -30,7 +30,7 @@ export async function promptUntilManualStepVerified(
   for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
     const before = left;
     await performManualStep(run, say, { task });
-    left = await wait(run, why, before);
+    left = await waitForManualStep(run, why, before);
     if (left === undefined) return;
     run.people.say(`  ${left}.`);
   }
@@ -39,7 +39,7 @@ export async function promptUntilManualStepVerified(
   });
 }
 
-async function wait(
+async function waitForManualStep(
   run: CeremonyContext,
   why: VerifiedManualStep['why'],
   before: string | undefined,
@@ -71,7 +71,7 @@ interface RestartOptions {
    * only other sign is an outage that may be too short to detect.
    */
   readonly isBack?: () => Promise<boolean>;
-  readonly task?: ServerOperatorInstruction;
+  readonly task?: ManualServerTask;
   /** The script's restart command, which is run once in place of asking an operator. */
   readonly command?: string | undefined;
 }
@@ -90,7 +90,7 @@ export async function requestPeerRestart(
   for (let asked = 0; asked < (command === undefined ? MAX_PROMPTS : 1); asked += 1) {
     const watch = new RestartDetector(peer, isBack !== undefined);
     try {
-      await (command === undefined ? performManualStep(run, say, { task }) : runCommand(run, peer, say, command));
+      await (command === undefined ? performManualStep(run, say, { task }) : runRestartCommand(run, peer, say, command));
       const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
       while (!watch.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;
@@ -110,7 +110,7 @@ export async function requestPeerRestart(
   });
 }
 
-async function runCommand(run: CeremonyContext, { name, address }: Peer, say: string, line: string): Promise<void> {
+async function runRestartCommand(run: CeremonyContext, { name, address }: Peer, say: string, line: string): Promise<void> {
   await recordAndShowNote(run, `running the restart command for ${name}`);
   const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const command = { line, host, folder: run.scriptFolder };

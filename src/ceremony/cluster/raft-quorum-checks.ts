@@ -61,7 +61,7 @@ export async function waitForReplication(
   peers: readonly Peer[],
   { timeoutMs = CATCH_UP_TIMEOUT_MS, tolerated = 0 } = {},
 ): Promise<Replication> {
-  const index = (await (await findActive(run)).leader({ signal: run.signal })).committedIndex;
+  const index = (await (await findActivePeer(run)).leader({ signal: run.signal })).committedIndex;
   const findBehind = async (): Promise<readonly Peer[]> => {
     const leaders = await Promise.all(peers.map((peer) => readLeaderStatus(run, peer)));
     return peers.filter((_, at) => {
@@ -73,7 +73,7 @@ export async function waitForReplication(
   return { index, behind: await pollUntil(findBehind, ({ length }) => length <= tolerated, polling) };
 }
 
-async function findActive(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
+async function findActivePeer(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
   const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeaderStatus(run, peer)));
   return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? requireActivePeer(run);
 }

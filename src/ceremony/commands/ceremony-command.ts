@@ -23,17 +23,17 @@ export const ceremonyOptions = {
   ...acceptFailedCheckOptions,
 } as const;
 
-export const ceremonyWithShareInputOptions = {
+export const shareCeremonyOptions = {
   ...ceremonyOptions,
   ...shareInputOptions,
   ...remoteExchangeFolderOption,
 } as const;
 
-const { namespace: _, ...withoutNamespace } = ceremonyWithShareInputOptions;
+const { namespace: _, ...withoutNamespace } = shareCeremonyOptions;
 /** Options for ceremonies that affect whole servers, and therefore take no namespace. */
 export const clusterWideCeremonyOptions = withoutNamespace;
 
-type Values = OptionValues<typeof ceremonyWithShareInputOptions>;
+type CeremonyOptionValues = OptionValues<typeof shareCeremonyOptions>;
 
 /**
  * Runs a reviewed script to completion. Without a file, generates a script from `flags` for the selected cluster and
@@ -44,7 +44,7 @@ type Values = OptionValues<typeof ceremonyWithShareInputOptions>;
 export async function runCeremonyCommand(
   context: CommandContext,
   verb: string,
-  values: Values,
+  values: CeremonyOptionValues,
   script: {
     readonly file?: string | undefined;
     readonly flags: (cluster: string) => Readonly<Record<string, unknown>>;

@@ -1,10 +1,10 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate drill`: tests the custodians' shares on the cluster, and changes nothing. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed drill script' }],
-  options: ceremonyWithShareInputOptions,
+  options: shareCeremonyOptions,
   examples: [
     {
       command: 'quorate drill',

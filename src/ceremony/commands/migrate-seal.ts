@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate migrate-seal`: migrates the cluster to another seal, one peer at a time. */
 export const command = defineCommand({
@@ -14,7 +14,7 @@ export const command = defineCommand({
     'to': { value: 'TYPE', description: 'the new seal type, as named in its stanza, such as quorate-kms' },
     'stanza': { value: 'FILE', description: 'the new seal stanza, printed for the operator; must contain no secrets' },
     'old-stanza': { value: 'FILE', description: 'the current seal stanza; must contain no secrets' },
-    ...ceremonyWithShareInputOptions,
+    ...shareCeremonyOptions,
   },
   examples: [
     { command: 'quorate migrate-seal ceremonies/migrate-seal.yaml', text: 'from a reviewed script' },

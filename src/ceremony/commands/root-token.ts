@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /**
  * `quorate root-token`: generates a root token from a quorum of shares, runs one plan, and always revokes the token.
@@ -10,7 +10,7 @@ import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-co
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {
-    ...ceremonyWithShareInputOptions,
+    ...shareCeremonyOptions,
     'plan': {
       value: 'FILE',
       description: 'a YAML list of actions to run with the root token, like `plan` in a ceremony script',

@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { parseNameAndKeyFileOption } from '../cli/common-options.ts';
-import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 import type { OptionValues } from '../../cli/command.ts';
 
 /** The options of both rotations that issue shares. */
@@ -12,7 +12,7 @@ export const rotationOptions = {
     description: 'a custodian and their OpenPGP public key; repeat for each new share',
   },
   threshold: { value: 'N', description: 'the number of new shares required (the threshold)' },
-  ...ceremonyWithShareInputOptions,
+  ...shareCeremonyOptions,
 } as const;
 
 type Values = OptionValues<typeof rotationOptions> & { readonly 'auto-unseal'?: boolean };

@@ -1,11 +1,11 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate seal`: checks that a quorum of shares is available to unseal again, then seals every peer. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed seal script' }],
   options: {
-    ...ceremonyWithShareInputOptions,
+    ...shareCeremonyOptions,
     'without-quorum': {
       description: 'ask for a typed confirmation instead of checking that the custodians can unseal again',
     },

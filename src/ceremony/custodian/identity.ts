@@ -9,7 +9,7 @@ import { readTextFile, syncFolder, writeNewFile } from '../../core/files/files.t
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { personNameSchema } from '../engine/ceremony-script-schema.ts';
 
-const FOLDER = 'identity';
+const IDENTITY_FOLDER = 'identity';
 const DESCRIPTION_FILE = 'identity.yaml';
 const PUBLIC_KEY_FILE = 'public.asc';
 const SECRET_KEY_FILES = { passphrase: 'secret.asc', age: 'secret.asc.age' } as const;
@@ -36,15 +36,15 @@ export interface CustodianIdentity extends IdentityDescription {
  * @throws QuorateError `document-invalid`, `file-missing`, `file-invalid`.
  */
 export async function loadCustodianIdentity(home: string): Promise<CustodianIdentity | undefined> {
-  const folder = join(home, FOLDER);
+  const folder = join(home, IDENTITY_FOLDER);
   if (!existsSync(folder)) return undefined;
   const file = join(folder, DESCRIPTION_FILE);
-  return withFiles(folder, parseYamlDocument(await readTextFile(file), descriptionSchema, { file }));
+  return addKeyFilePaths(folder, parseYamlDocument(await readTextFile(file), descriptionSchema, { file }));
 }
 
 /** @throws QuorateError `file-exists` if `home` already has an identity. */
 export function assertNoCustodianIdentity(home: string): void {
-  if (!existsSync(join(home, FOLDER))) return;
+  if (!existsSync(join(home, IDENTITY_FOLDER))) return;
   throw new QuorateError('file-exists', `there is already a custodian key in ${home}`, {
     hint: 'The key is never overwritten, because your shares are encrypted to it. Run `quorate custodian check` to see it. For a second key, set QUORATE_CUSTODIAN_HOME to another folder.',
   });
@@ -60,12 +60,12 @@ export async function saveCustodianIdentity(
   keys: { readonly publicKey: string; readonly secretKey: Uint8Array },
 ): Promise<CustodianIdentity> {
   await ensurePrivateFolder(home);
-  const folder = join(home, FOLDER);
+  const folder = join(home, IDENTITY_FOLDER);
   const draft = await mkdtemp(`${folder}.new-`).catch((error: unknown) => {
     throw toFileError(home, error);
   });
   try {
-    const { publicKeyFile, secretKeyFile } = withFiles(draft, description);
+    const { publicKeyFile, secretKeyFile } = addKeyFilePaths(draft, description);
     await writeNewFile(secretKeyFile, keys.secretKey);
     await writeNewFile(publicKeyFile, keys.publicKey);
     await writeNewFile(join(draft, DESCRIPTION_FILE), renderYaml(description));
@@ -78,10 +78,10 @@ export async function saveCustodianIdentity(
     await rm(draft, { recursive: true, force: true });
   }
   await syncFolder(home);
-  return withFiles(folder, description);
+  return addKeyFilePaths(folder, description);
 }
 
-function withFiles(folder: string, description: IdentityDescription): CustodianIdentity {
+function addKeyFilePaths(folder: string, description: IdentityDescription): CustodianIdentity {
   return {
     ...description,
     publicKeyFile: join(folder, PUBLIC_KEY_FILE),

@@ -78,9 +78,9 @@ export function renderSharePaperCopy(
  */
 export function parseSharePaperCopy(text: Uint8Array): Uint8Array | undefined {
   return withLines(text, (lines) => {
-    if (!lines.some(isPlausible)) return undefined;
-    const correct = countCorrect(lines);
-    if (correct < lines.length) throw mistypedLine(correct + 1);
+    if (!lines.some(isPlausiblePaperLine)) return undefined;
+    const correct = countCorrectLines(lines);
+    if (correct < lines.length) throw createMistypedLineError(correct + 1);
     const digits = concatBytes(lines.map((line) => line.digits));
     const share = correct === PAPER_COPY_LINE_COUNT ? decodeHex(digits, digits.length >> 1) : undefined;
     digits.fill(0);
@@ -93,16 +93,16 @@ export function parseSharePaperCopy(text: Uint8Array): Uint8Array | undefined {
 
 /** Counts the correct lines at the start of a paper copy; undefined when the text is not from one. */
 export function countValidPaperCopyLines(text: Uint8Array): number | undefined {
-  return withLines(text, (lines) => (lines.some(isPlausible) ? countCorrect(lines) : undefined));
+  return withLines(text, (lines) => (lines.some(isPlausiblePaperLine) ? countCorrectLines(lines) : undefined));
 }
 
-function mistypedLine(number: number): QuorateError {
+function createMistypedLineError(number: number): QuorateError {
   return new QuorateError('share-invalid', `line ${number} of the paper copy does not match its checksum`, {
     hint: 'Compare that line with the paper. The digits are 0-9 and a-f, and the checksum is in parentheses.',
   });
 }
 
-function countCorrect(lines: readonly PaperLine[]): number {
+function countCorrectLines(lines: readonly PaperLine[]): number {
   const wrong = lines.findIndex(({ checksum }, index) => {
     const expected = computeChecksum(lines.slice(0, index + 1).map(({ digits }) => digits));
     return Buffer.compare(expected, checksum) !== 0;
@@ -119,7 +119,7 @@ function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
 /**
  * Distinguishes a line with a few typing errors from prose with parentheses, which may surround a share in an email.
  */
-function isPlausible({ digits, checksum }: PaperLine): boolean {
+function isPlausiblePaperLine({ digits, checksum }: PaperLine): boolean {
   const hexadecimal = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
   return hexadecimal >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;
 }

@@ -46,13 +46,13 @@ function evaluate(
   if (reviewed !== undefined && marked !== undefined) {
     const roster = chooseRoster(reviewed, marked);
     if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
-    return unknown(
+    return createUnknownState(
       'the roster named in quorate.yaml contradicts the roster saved from the last ceremony that you joined. Pull the current roster.',
     );
   }
   const roster = reviewed ?? marked?.roster;
   if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
-  return unknown('there is no roster. Run this in the folder of quorate.yaml, or give --config.');
+  return createUnknownState('there is no roster. Run this in the folder of quorate.yaml, or give --config.');
 }
 
 /** Returns the roster that is in effect; undefined when the two contradict each other. */
@@ -60,8 +60,8 @@ function chooseRoster(
   reviewed: Roster,
   { roster: marked, markedAt }: RosterFromLastJoinedCeremony,
 ): Roster | undefined {
-  if (hasSameShares(marked.shares, reviewed.shares)) return reviewed;
-  if (hasSameShares(marked.previous ?? [], reviewed.shares)) return marked;
+  if (haveCommonShare(marked.shares, reviewed.shares)) return reviewed;
+  if (haveCommonShare(marked.previous ?? [], reviewed.shares)) return marked;
   // The reviewed roster is a later generation, or belongs to a new cluster with this name. If its shares were verified
   // before `markedAt`, a snapshot was restored or the cluster was initialised again since.
   return getLastShareVerificationTime(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
@@ -74,12 +74,12 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   if (entry.inEffectAt !== undefined) {
     return Date.parse(entry.inEffectAt) < findEarliestProofTime(roster)
       ? { state: 'old' }
-      : unknown('a newer roster lists this share. Pull the current roster.');
+      : createUnknownState('a newer roster lists this share. Pull the current roster.');
   }
   if (entry.generation > roster.generation) {
     return Date.parse(entry.storedAt) > findEarliestProofTime(roster)
       ? { state: 'pending' }
-      : unknown(
+      : createUnknownState(
           'the share is older than the roster, which does not list it. The cluster may have been initialised again.',
         );
   }
@@ -89,7 +89,7 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
       : previous.filter(({ generation }) => generation === entry.generation);
   // Fingerprints with different salts cannot be compared without the share.
   if (peers.some(({ x }) => x === entry.x)) {
-    return unknown(
+    return createUnknownState(
       `the share must be decrypted to check whether the custodian roster lists it. Run: quorate custodian add-share ${entry.file}`,
     );
   }
@@ -104,14 +104,14 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
   return isSameHistory && isComplete
     ? { state: 'void' }
-    : unknown('the roster does not list this share. It was discarded, or is from another cluster that had this name.');
+    : createUnknownState('the roster does not list this share. It was discarded, or is from another cluster that had this name.');
 }
 
-const unknown = (reason: string): Evaluation => ({ state: 'unknown', reason });
+const createUnknownState = (reason: string): Evaluation => ({ state: 'unknown', reason });
 
-type Listed = readonly { readonly fingerprint: { readonly sha256: string } }[];
+type FingerprintList = readonly { readonly fingerprint: { readonly sha256: string } }[];
 
-const hasSameShares = (a: Listed, b: Listed): boolean =>
+const haveCommonShare = (a: FingerprintList, b: FingerprintList): boolean =>
   a.some((one) => b.some(({ fingerprint }) => fingerprint.sha256 === one.fingerprint.sha256));
 
 /** Returns the earliest verification time of the current shares, in Unix milliseconds; 0 if all are only claimed. */

@@ -53,9 +53,9 @@ const descriptionSchema = v.object({
 
 export type ShareStoreEntry = v.InferOutput<typeof descriptionSchema> & { readonly id: string; readonly file: string };
 
-const markSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp()), roster: rosterSchema });
+const lastRosterSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp()), roster: rosterSchema });
 
-export type RosterFromLastJoinedCeremony = v.InferOutput<typeof markSchema>;
+export type RosterFromLastJoinedCeremony = v.InferOutput<typeof lastRosterSchema>;
 
 /**
  * Stores an encrypted share, syncs it and reads it back. Saving it again changes nothing, and it never replaces another.
@@ -132,7 +132,7 @@ export async function readLastCeremonyRoster(
   home: string,
   cluster: string,
 ): Promise<RosterFromLastJoinedCeremony | undefined> {
-  const mark = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), markSchema));
+  const mark = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), lastRosterSchema));
   // Two names that differ in case share a folder on macOS.
   return mark?.roster.cluster === cluster ? mark : undefined;
 }
@@ -194,7 +194,7 @@ async function listFolder(folder: string): Promise<readonly string[]> {
 async function readEntry(path: string, id: string): Promise<ShareStoreEntry> {
   const file = path.replace(/\.json$/, '.pgp');
   const message = await readFileWithLimit(file);
-  if (!createHash('sha256').update(message).digest('hex').startsWith(id)) throw damagedFile(file);
+  if (!createHash('sha256').update(message).digest('hex').startsWith(id)) throw createCorruptFileError(file);
   return { ...(await readJson(path, descriptionSchema)), id, file };
 }
 
@@ -204,7 +204,7 @@ async function writeEntry({ id: _, file, ...description }: ShareStoreEntry): Pro
 
 async function readJson<S extends v.GenericSchema>(path: string, schema: S): Promise<v.InferOutput<S>> {
   const parsed = v.safeParse(schema, parseJsonOrUndefined(await readTextFile(path)));
-  if (!parsed.success) throw damagedFile(path);
+  if (!parsed.success) throw createCorruptFileError(path);
   return parsed.output;
 }
 
@@ -212,6 +212,6 @@ async function writeJson(path: string, value: unknown): Promise<void> {
   await replaceFile(path, `${JSON.stringify(value, undefined, 2)}\n`);
 }
 
-function damagedFile(path: string): QuorateError {
+function createCorruptFileError(path: string): QuorateError {
   return new QuorateError('file-invalid', `${path} is corrupt`, { hint: 'Restore the file from your backup.' });
 }

@@ -95,7 +95,7 @@ async function readRecordedCeremony(folder: string): Promise<PastCeremony> {
 async function classifyCeremony(folder: string, lines: readonly RecordLine[]): Promise<RecordedCeremonyState> {
   if (lines.at(-1)?.event === 'ceremony.closed') return 'finished';
   if ((await readRecordFolderLockState(folder)) === 'held') return 'under way';
-  return nothingHappened(lines) && (await hasNothingElse(folder)) ? 'nothing happened' : 'unfinished';
+  return nothingHappened(lines) && (await hasOnlyRecordAndScript(folder)) ? 'nothing happened' : 'unfinished';
 }
 
 /**
@@ -135,7 +135,7 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
 }
 
 /** Reports whether the folder holds only the record and the script. Outputs or signatures are evidence of activity. */
-async function hasNothingElse(folder: string): Promise<boolean> {
+async function hasOnlyRecordAndScript(folder: string): Promise<boolean> {
   return (await readdir(folder)).every((name) => name === RECORD_FILE || name === CEREMONY_SCRIPT_FILE);
 }
 

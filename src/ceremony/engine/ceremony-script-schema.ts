@@ -9,16 +9,16 @@ import { mayContainSecret, pathContainsSecret } from '../../core/secret-detectio
 
 /** Schema fields common to all ceremony scripts, and building blocks that several kinds share. */
 
-const oneLine = v.regex(/^[^\p{Cc}]*$/u, 'one line of text');
+const singleLineCheck = v.regex(/^[^\p{Cc}]*$/u, 'one line of text');
 /** Rejects text that the record would reject, before anything is changed. Some text is only recorded at the end. */
-const recorded = v.check((text: string) => !mayContainSecret(text), 'this looks like a share or a token');
+const noSecretCheck = v.check((text: string) => !mayContainSecret(text), 'this looks like a share or a token');
 
-export const singleLineTextSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), oneLine, recorded);
+export const singleLineTextSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), singleLineCheck, noSecretCheck);
 export const scriptFilePathSchema = v.pipe(
   v.string(),
   v.minLength(1),
   v.maxLength(1000),
-  oneLine,
+  singleLineCheck,
   v.check((text) => !pathContainsSecret(text), 'this path appears to contain a share or a token'),
 );
 
@@ -39,10 +39,10 @@ export const ceremonyNamespaceSchema = v.pipe(
   ),
 );
 
-export const peerNameSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(253), oneLine);
+export const peerNameSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(253), singleLineCheck);
 
 /** An `sh` command line that restarts one peer. The record quotes it. */
-export const restartCommandSchema = v.pipe(v.string(), v.trim(), v.minLength(1), v.maxLength(340), oneLine, recorded);
+export const restartCommandSchema = v.pipe(v.string(), v.trim(), v.minLength(1), v.maxLength(340), singleLineCheck, noSecretCheck);
 
 export const pgpKeySchema = v.strictObject({
   file: scriptFilePathSchema,
@@ -54,7 +54,7 @@ export const pgpKeySchema = v.strictObject({
   ),
 });
 
-const sshKey = v.strictObject({
+const sshKeySchema = v.strictObject({
   file: v.optional(scriptFilePathSchema),
   fingerprint: v.pipe(
     v.string(),
@@ -62,14 +62,14 @@ const sshKey = v.strictObject({
   ),
 });
 
-const person = {
+const personFields = {
   name: personNameSchema,
   affiliation: v.optional(singleLineTextSchema),
-  ssh: v.optional(sshKey),
+  ssh: v.optional(sshKeySchema),
 } as const;
-const participant = v.strictObject(person);
+const participantSchema = v.strictObject(personFields);
 /** A custodian. `pgp` may be omitted only in a lab's init; otherwise kinds that issue shares require it. */
-export const custodianSchema = v.strictObject({ ...person, pgp: v.optional(pgpKeySchema) });
+export const custodianSchema = v.strictObject({ ...personFields, pgp: v.optional(pgpKeySchema) });
 
 /** Schema entries that every kind spreads into its own schema. */
 export const COMMON_CEREMONY_SCRIPT_FIELDS = {
@@ -79,13 +79,13 @@ export const COMMON_CEREMONY_SCRIPT_FIELDS = {
   namespace: v.optional(ceremonyNamespaceSchema),
   place: v.optional(singleLineTextSchema),
   next: v.optional(singleLineTextSchema),
-  administrator: v.optional(participant),
-  witnesses: v.optional(v.array(participant), []),
+  administrator: v.optional(participantSchema),
+  witnesses: v.optional(v.array(participantSchema), []),
   people: v.optional(
     v.array(
       v.strictObject({
         before: v.pipe(v.string(), v.regex(/^[a-z][a-z-]*$/, 'the id of a ceremony step, such as unseal')),
-        say: v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, recorded),
+        say: v.pipe(v.string(), v.minLength(1), v.maxLength(400), singleLineCheck, noSecretCheck),
         record: v.optional(v.array(singleLineTextSchema), []),
       }),
     ),

@@ -30,7 +30,7 @@ import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } fr
 import { listParticipants } from '../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
 import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
-import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated-endpoints.ts';
+import { isRunningWithoutToken } from '../root-generation/unauthenticated-endpoints.ts';
 import { withRecordFolderLock } from './record-folder-lock.ts';
 import {
   findUnrecordedParticipants,
@@ -93,10 +93,10 @@ export async function startCeremony(
   assertNoSecretsInRecordedSettings(script, setting, folder);
   await ensurePrivateFolder(options.records);
   await mkdir(folder, { mode: 0o700 });
-  return withRecordFolderLock(folder, () => begin(loaded, setting, options, { id, folder }));
+  return withRecordFolderLock(folder, () => createRecordAndRun(loaded, setting, options, { id, folder }));
 }
 
-async function begin(
+async function createRecordAndRun(
   loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   options: StartOptions,
@@ -125,7 +125,7 @@ async function begin(
       ...readShareCounts(script),
     });
     for (const event of listParticipantEvents(script, setting)) await recorder.append(event);
-    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
+    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, setting, recorder, folder));
   } finally {
     await recorder.close();
   }
@@ -142,10 +142,10 @@ export function resumeCeremony(
   setting: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  return withRecordFolderLock(folder, () => resume(loaded, setting, folder));
+  return withRecordFolderLock(folder, () => reopenRecordAndRun(loaded, setting, folder));
 }
 
-async function resume(
+async function reopenRecordAndRun(
   loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   folder: string,
@@ -170,13 +170,13 @@ async function resume(
     await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: setting.quorate });
     const expected = listParticipantEvents(loaded.script, setting);
     for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
-    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
+    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, setting, recorder, folder));
   } finally {
     await recorder.close();
   }
 }
 
-async function execute(
+async function runPreflightAndSteps(
   loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   recorder: CeremonyRecorder,
@@ -210,7 +210,7 @@ async function execute(
       await recorder.append(
         current === undefined || 'step' in event ? event : ({ step: current, ...event } as RecordEvent),
       );
-      await hashForAudit(run, event);
+      await recordEventAuditHmacs(run, event);
     },
   };
   let remoteFindings: readonly PreflightFinding[] | undefined;
@@ -263,7 +263,7 @@ async function execute(
   await recorder.append({
     event: 'ceremony.closed',
     result: 'complete',
-    outputs: await hashCeremonyOutputs(folder, outputNames(recorder)),
+    outputs: await hashCeremonyOutputs(folder, listOutputFiles(recorder)),
     next: script.next,
   });
   await finaliseRecordFolder(folder);
@@ -280,12 +280,12 @@ async function preflightRemote(
   const {
     confirmProceedWithoutCustodianTokens,
     checkRemoteCustodianPrerequisites,
-    CUSTODIAN_TOKENS_FINDING_CODE,
+    TICKETS_CHECK_CODE,
     convertCustodianTokenFailuresToWarnings,
   } = await import('../remote/preflight.ts');
   const { accepted, confirm, people } = run;
   const found = await checkRemoteCustodianPrerequisites(run, { kind, script, findings });
-  if (accepted.has(CUSTODIAN_TOKENS_FINDING_CODE)) return found;
+  if (accepted.has(TICKETS_CHECK_CODE)) return found;
   const warned = convertCustodianTokenFailuresToWarnings(found);
   if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
   return confirmProceedWithoutCustodianTokens(found, people, confirm);
@@ -321,10 +321,10 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
 }
 
 /** Records the audit HMACs of a nonce or accessor as soon as an event contains it. */
-async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
+async function recordEventAuditHmacs(run: CeremonyContext, event: RecordEvent): Promise<void> {
   const text = extractAuditHmacInput(event);
   // A root-token ceremony without a login records the HMACs with its root token.
-  if (text === undefined || isUnauthenticatedCeremony(run)) return;
+  if (text === undefined || isRunningWithoutToken(run)) return;
   const last = run.events.findLast((one) => 'peer' in one);
   const peer = run.cluster.peers.find(({ name }) => last !== undefined && 'peer' in last && name === last.peer);
   if (peer !== undefined) await recordAuditHmacs(run, text, () => run.login(peer));
@@ -343,7 +343,7 @@ function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): Ceremo
 }
 
 /** Lists the output files that the record refers to. */
-function outputNames(recorder: CeremonyRecorder): readonly string[] {
+function listOutputFiles(recorder: CeremonyRecorder): readonly string[] {
   const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
   return [CEREMONY_SCRIPT_FILE, ...new Set(files)];
 }

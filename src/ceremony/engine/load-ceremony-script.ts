@@ -17,14 +17,14 @@ export interface LoadedCeremonyScript {
   readonly text: string;
 }
 
-const head = v.object({ ceremony: v.string() });
+const scriptKindSchema = v.object({ ceremony: v.string() });
 
 /**
  * Parses a script and validates it against its kind's schema and rules.
  * @throws QuorateError `document-invalid` listing every error; `usage` for an unknown kind.
  */
 export async function loadCeremonyScript(text: string, file: string): Promise<LoadedCeremonyScript> {
-  const { ceremony } = parseYamlDocument(text, head, { file });
+  const { ceremony } = parseYamlDocument(text, scriptKindSchema, { file });
   const kind = await loadCeremonyKind(ceremony);
   const script = parseYamlDocument(text, kind.schema, { file });
   const steps = new Set(kind.steps(script, new Map()).map((step) => step.id));
@@ -62,7 +62,7 @@ export async function checkCeremonyScriptPublicKeys(
 }
 
 /** The placeholder that `ceremony new` writes for an SSH key fingerprint. */
-const EXAMPLE_SSH = /^SHA256:A{40}/;
+const PLACEHOLDER_SSH_FINGERPRINT = /^SHA256:A{40}/;
 
 /**
  * Checks for leftover placeholder fingerprints, which would otherwise only be noticed at signing, after the ceremony.
@@ -70,7 +70,7 @@ const EXAMPLE_SSH = /^SHA256:A{40}/;
 export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
   const people = [script.administrator, ...listCeremonyScriptCustodians(script), ...script.witnesses];
   const names = people.flatMap((one) =>
-    one?.ssh !== undefined && EXAMPLE_SSH.test(one.ssh.fingerprint) ? [one.name] : [],
+    one?.ssh !== undefined && PLACEHOLDER_SSH_FINGERPRINT.test(one.ssh.fingerprint) ? [one.name] : [],
   );
   return names.length === 0
     ? []

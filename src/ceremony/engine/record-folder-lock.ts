@@ -9,7 +9,7 @@ import { withFileLock, readLockState } from '../../core/files/file-lock.ts';
  * @throws QuorateError `ceremony-locked`; any error from `work`.
  */
 export function withRecordFolderLock<T>(folder: string, work: () => Promise<T>): Promise<T> {
-  return withFileLock(getRecordLockPath(folder), { patience: 0, busy }, work);
+  return withFileLock(getRecordLockPath(folder), { patience: 0, busy: alreadyRunningError }, work);
 }
 
 /**
@@ -21,7 +21,7 @@ export const readRecordFolderLockState = (folder: string): ReturnType<typeof rea
 /** Returns the lock's path. The name must stay the same across releases, which may run side by side. */
 const getRecordLockPath = (folder: string): string => join(dirname(folder), `.${basename(folder)}.sitting`);
 
-function busy(): QuorateError {
+function alreadyRunningError(): QuorateError {
   return new QuorateError('ceremony-locked', 'this ceremony is already running in another process on this machine', {
     hint: 'Continue in that process. If it was abandoned, stop it, then resume the ceremony.',
   });

@@ -19,7 +19,7 @@ import {
 import { verifyIssuedSharesStep } from './init/verify-shares.ts';
 import { validateRemoteCustodians, warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
 import { writeInitialRosterStep } from './init/write-custodian-roster.ts';
-import { CachedCeremonyPassword } from './init/ceremony-credentials.ts';
+import { UserpassPasswordCache } from './init/ceremony-credentials.ts';
 import { RootTokenSession } from './init/root-token-session.ts';
 import {
   verifyAuditDeviceStep,
@@ -199,7 +199,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
       return [acquireLockStep, ...locked, releaseLockStep];
     }
     const root = new RootTokenSession(script);
-    const known = new CachedCeremonyPassword();
+    const known = new UserpassPasswordCache();
     return [
       ...made,
       configureNewClusterStep(script, root, known),

@@ -106,7 +106,7 @@ export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
       stepDownStep(script),
       migrateRemainingPeersStep(script),
       verifyNewSealStep(script),
-      retireStep(script),
+      finishMigrationStep(script),
     ].map((step) => withLockReleaseOnError(step, (run) => !hasMigrationStarted(run))),
     releaseLockStep,
   ],
@@ -143,7 +143,7 @@ function oldVaultFinding(version: string): PreflightFinding {
   };
 }
 
-function retireStep(script: MigrateSealScript): CeremonyStep {
+function finishMigrationStep(script: MigrateSealScript): CeremonyStep {
   const shares = getUnsealOrRecoveryShareType(script.to);
   return {
     id: 'retire',
@@ -170,7 +170,7 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
         ok: true,
         finding: 'data written under the old seal is readable',
       });
-      for (const text of notes(script)) await recordAndShowNote(run, text);
+      for (const text of formatMigrationNotes(script)) await recordAndShowNote(run, text);
       const { roster } = run;
       if (roster === undefined) return;
       await saveRosterInRecordFolder(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
@@ -178,7 +178,7 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
   };
 }
 
-function notes({ from, to }: MigrateSealScript): readonly string[] {
+function formatMigrationNotes({ from, to }: MigrateSealScript): readonly string[] {
   const snapshot = `This snapshot and all older ones need ${from === SHAMIR_SEAL_TYPE ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
   if (to === SHAMIR_SEAL_TYPE)
     return ['The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.', snapshot];

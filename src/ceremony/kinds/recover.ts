@@ -5,7 +5,7 @@ import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
 import { type RecoverScript, recoverScriptSchema } from './recover/script.ts';
 import {
-  verifyRecoverySnapshotStep,
+  checkSnapshotAndRosterStep,
   readFailedRotation,
   createFailedRotationRestorePlan,
 } from './recover/restore-after-failed-rotation.ts';
@@ -48,7 +48,7 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
   steps(script): readonly CeremonyStep[] {
     const plan = createFailedRotationRestorePlan(script);
     return [
-      verifyRecoverySnapshotStep(script),
+      checkSnapshotAndRosterStep(script),
       ...restoreToEmptyPeerSteps(plan),
       cleanUpFailedRotationStep(script, plan),
     ];

@@ -40,16 +40,16 @@ export const restoreMpcShareCeremony: CeremonyKind<RestoreMpcShareScript> = {
       : []),
   ],
   preflight,
-  steps: (script) => (script.trial ? [openStep(script)] : [openStep(script), readBackStep(script)]),
+  steps: (script) => (script.trial ? [decryptBackupStep(script)] : [decryptBackupStep(script), readBackStep(script)]),
 };
 
-const OPENED = 'backup-opened';
-const READ_BACK = 'share-read-back';
+const BACKUP_DECRYPTED_CHECK = 'backup-opened';
+const READ_BACK_CHECK = 'share-read-back';
 
 type RestoreTarget = ShareBackupSource & MpcWalletNode & BackupRestoreState & { readonly shares: Uint8Array };
 
 /** Verifies the backup and compares it with the MPC node. Every step calls this, because a ceremony can be resumed. */
-async function inspect(script: RestoreMpcShareScript, run: PreflightContext): Promise<RestoreTarget> {
+async function inspectBackup(script: RestoreMpcShareScript, run: PreflightContext): Promise<RestoreTarget> {
   if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony must run on the MPC node itself');
   const folder = resolve(run.scriptFolder, script.backup);
   const signed = await readBackupManifest(folder);
@@ -66,7 +66,7 @@ async function inspect(script: RestoreMpcShareScript, run: PreflightContext): Pr
 }
 
 async function preflight(script: RestoreMpcShareScript, run: PreflightContext): Promise<PreflightFinding[]> {
-  const subject = await inspect(script, run);
+  const subject = await inspectBackup(script, run);
   const { header, threshold, custodians, created } = subject.signed.manifest;
   const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
   const made = `created on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
@@ -93,11 +93,11 @@ async function preflight(script: RestoreMpcShareScript, run: PreflightContext): 
       : []),
     ...(script.trial
       ? [preflightNotice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
-      : epochFindings(script, subject)),
+      : checkBackupEpoch(script, subject)),
   ];
 }
 
-function epochFindings(
+function checkBackupEpoch(
   script: RestoreMpcShareScript,
   { signed, committed, isInStore, isPresent }: RestoreTarget,
 ): PreflightFinding[] {
@@ -149,7 +149,7 @@ function epochFindings(
 }
 
 /** Collects the pieces, then decrypts and stores the share. This is one step because both exist only in memory. */
-function openStep(script: RestoreMpcShareScript): CeremonyStep {
+function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
   const end = script.trial
     ? 'checked'
     : script['go-back']
@@ -160,15 +160,15 @@ function openStep(script: RestoreMpcShareScript): CeremonyStep {
     title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,
     who: 'custodians',
     done: async (run) =>
-      findRecordedChecks(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),
+      findRecordedChecks(run.events, BACKUP_DECRYPTED_CHECK).length > 0 && (script.trial || (await inspectBackup(script, run)).isPresent),
     async run(run) {
-      const subject = await inspect(script, run);
+      const subject = await inspectBackup(script, run);
       const pieces = new Map<string, Secret>();
       let salted: Uint8Array | undefined;
       try {
         await collectBackupPassphrasePieces(run, subject, pieces);
         salted = await decryptBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
-        await recordOpened(run, subject, salted);
+        await recordBackupDecrypted(run, subject, salted);
         if (script.trial) return;
         const store = script['go-back'] ? stageShareFromBackup : restoreShare;
         await store(subject.wallet, subject.node, subject.signed.manifest, salted);
@@ -180,12 +180,12 @@ function openStep(script: RestoreMpcShareScript): CeremonyStep {
   };
 }
 
-async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
+async function recordBackupDecrypted(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
   const { header } = signed.manifest;
   const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
   const finding = `the backup holds the key share that the MPC node ${header.node} stored for key share epoch ${header.epoch}`;
   const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
-  await run.record({ event: 'check', code: OPENED, ok: true, finding, facts });
+  await run.record({ event: 'check', code: BACKUP_DECRYPTED_CHECK, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }
 
@@ -194,9 +194,9 @@ function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
     id: 'read-back',
     title: 'read the key share back from the KV store, and decrypt it as the MPC node does at boot',
     who: 'administrator',
-    done: (run) => findRecordedChecks(run.events, READ_BACK).length > 0,
+    done: (run) => findRecordedChecks(run.events, READ_BACK_CHECK).length > 0,
     async run(run) {
-      const { isPresent, signed } = await inspect(script, run);
+      const { isPresent, signed } = await inspectBackup(script, run);
       if (!isPresent) {
         throw new QuorateError('share-undecryptable', `${script.node} cannot read the share that was just stored`, {
           hint: "Find out what else writes to the MPC node's KV store, then resume the ceremony.",
@@ -205,7 +205,7 @@ function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
       const { epoch } = signed.manifest.header;
       await run.record({
         event: 'check',
-        code: READ_BACK,
+        code: READ_BACK_CHECK,
         ok: true,
         finding: `${script.node} can read its key share of epoch ${epoch}`,
       });

@@ -33,7 +33,7 @@ import { postRestoreCleanupStep } from './restore/cleanup.ts';
 import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
-const SURVEY_TIMEOUT_MS = 10_000;
+const STATUS_TIMEOUT_MS = 10_000;
 
 /** Restores a Raft snapshot, either in place or to an empty peer that the other peers then join. */
 export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
@@ -64,7 +64,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
       ? [...inPlaceRestoreSteps(script, plan, held), peers, restartStandbysStep(plan, held)]
       : [
           checkStep(script, held),
-          ...restoreToEmptyPeerSteps(plan, (run) => assertOldClusterOff(run, script)),
+          ...restoreToEmptyPeerSteps(plan, (run) => assertOldClusterStopped(run, script)),
           ...(script.join ? [peers] : []),
         ];
     return [
@@ -73,7 +73,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
         mayReplaceRoster: async (run) => mayReplaceRoster(run, await reloadChosenSnapshot(run, script)),
         title: "revert the roster to the snapshot's shares, and count restored root tokens",
         notes: (run) => listNotes(run, script),
-        cleanUps: [releaseReturnedLock],
+        cleanUps: [releaseRestoredLock],
       }),
     ];
   },
@@ -150,9 +150,9 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
  * Checks again that the original cluster is stopped: on resume the preflight may be days old, and a restored copy with
  * auto-unseal goes live at once.
  */
-async function assertOldClusterOff(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
+async function assertOldClusterStopped(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
   const { snapshot } = await reloadChosenSnapshot(run, script);
-  const finding = await checkOldClusterStopped(snapshot, run.cluster, await fetchClusterStatus(run, SURVEY_TIMEOUT_MS));
+  const finding = await checkOldClusterStopped(snapshot, run.cluster, await fetchClusterStatus(run, STATUS_TIMEOUT_MS));
   if (isErrorFinding(finding) && !isFailedCheckOverridden(run, finding.code)) throw preflightFailedError([finding]);
 }
 
@@ -178,7 +178,7 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
 }
 
 /** Releases a ceremony lock that was restored with the snapshot: a snapshot taken by a ceremony contains its lock. */
-async function releaseReturnedLock(run: CeremonyContext, session: PeerSession): Promise<void> {
+async function releaseRestoredLock(run: CeremonyContext, session: PeerSession): Promise<void> {
   const state = await readCeremonyLock(session);
   const time = await readCeremonyLockTimestamp(session);
   if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(getCeremonyOpenedEvent(run.events).time))) return;

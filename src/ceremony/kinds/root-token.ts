@@ -37,7 +37,7 @@ import {
 } from '../root-generation/root-token-inventory.ts';
 import {
   explainDisablingUnauthenticatedAccess,
-  isUnauthenticatedCeremony,
+  isRunningWithoutToken,
 } from '../root-generation/unauthenticated-endpoints.ts';
 import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
@@ -63,7 +63,7 @@ const rootTokenScript = v.strictObject({
 
 type RootTokenScript = v.InferOutput<typeof rootTokenScript>;
 
-const APPLIED = 'plan-applied';
+const PLAN_APPLIED_CHECK = 'plan-applied';
 
 /**
  * Generates a root token from a quorum of shares, applies one reviewed plan with it, and revokes it, even if the
@@ -91,7 +91,7 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
     return [
       ...general,
       ...(await runAuthenticatedChecks(run, surveys, async (session) => [
-        ...(await countFindings(session)),
+        ...(await checkRootTokensCountable(session)),
         ...(await diffPlanAgainstServer(session, script.plan)),
       ])),
     ];
@@ -100,17 +100,17 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   remoteNeeds: () => ({ usesRoster: true, operation: 'generate-root' }),
 
   steps: (script): readonly CeremonyStep[] => [
-    needingLogin(acquireLockStep, (run) =>
+    withUnauthenticatedFallback(acquireLockStep, (run) =>
       recordAndShowNote(
         run,
         'This ceremony started without a token, so it takes the ceremony lock later, with the new root token.',
       ),
     ),
-    needingLogin(withLockReleaseOnError(countStep()), recordServerTime),
+    withUnauthenticatedFallback(withLockReleaseOnError(countStep()), recordServerTime),
     withLockReleaseOnError(planStep(script)),
-    withLockReleaseOnError(useStep(script), leftNothing),
-    needingLogin(withLockReleaseOnError(compareStep(), leftNothing), closeWithoutLogin),
-    needingLogin(releaseLockStep, (run) =>
+    withLockReleaseOnError(useRootTokenStep(script), canReleaseLock),
+    withUnauthenticatedFallback(withLockReleaseOnError(compareStep(), canReleaseLock), finishUnauthenticated),
+    withUnauthenticatedFallback(releaseLockStep, (run) =>
       recordAndShowNote(
         run,
         'This ceremony started without a token, so it held the ceremony lock only while the new root token was valid.',
@@ -120,15 +120,15 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
 };
 
 /** Wraps a step that needs a token, so that `instead` runs in an unauthenticated ceremony. */
-function needingLogin(step: CeremonyStep, instead: CeremonyStep['run']): CeremonyStep {
+function withUnauthenticatedFallback(step: CeremonyStep, instead: CeremonyStep['run']): CeremonyStep {
   return {
     ...step,
-    done: (run) => !isUnauthenticatedCeremony(run) && step.done(run),
-    run: (run) => (isUnauthenticatedCeremony(run) ? instead(run) : step.run(run)),
+    done: (run) => !isRunningWithoutToken(run) && step.done(run),
+    run: (run) => (isRunningWithoutToken(run) ? instead(run) : step.run(run)),
   };
 }
 
-async function closeWithoutLogin(run: CeremonyContext): Promise<void> {
+async function finishUnauthenticated(run: CeremonyContext): Promise<void> {
   await recordAndShowNote(
     run,
     'The check for unexpected root tokens ran with the new root token, just before that token was revoked.',
@@ -175,7 +175,7 @@ function planStep(script: RootTokenScript): CeremonyStep {
     who: 'administrator',
     done: (run) => isRootTokenPlanApplied(run, script.plan),
     async run(run) {
-      const asking = isUnauthenticatedCeremony(run) ? withUnauthenticatedSession(run) : run;
+      const asking = isRunningWithoutToken(run) ? withUnauthenticatedSession(run) : run;
       const mismatch = await withActivePeerSession(asking, (session) =>
         comparePlanWithServer(run, session, script.plan),
       );
@@ -185,33 +185,33 @@ function planStep(script: RootTokenScript): CeremonyStep {
 }
 
 /** Generates, uses and revokes the token in a single step, so that no pause can leave it valid. */
-function useStep(script: RootTokenScript): CeremonyStep {
+function useRootTokenStep(script: RootTokenScript): CeremonyStep {
   return {
     id: 'use',
     title: 'custodians submit their shares; apply the plan with the root token, revoke it, and verify the revocation',
     who: 'custodians',
-    done: (run) => isSettled(run) && findRecordedChecks(run.events, APPLIED).some(({ ok }) => ok),
+    done: (run) => isRootTokenCleanedUp(run) && findRecordedChecks(run.events, PLAN_APPLIED_CHECK).some(({ ok }) => ok),
     run: (run) => usePlan(run, script),
   };
 }
 
-const isSettled = (run: CeremonyContext): boolean =>
-  isUnauthenticatedCeremony(run) ? isUnauthenticatedRootGenerationDone(run) : !mayHaveUnrevokedRootToken(run);
+const isRootTokenCleanedUp = (run: CeremonyContext): boolean =>
+  isRunningWithoutToken(run) ? isUnauthenticatedRootGenerationDone(run) : !mayHaveUnrevokedRootToken(run);
 
 async function usePlan(
   run: CeremonyContext,
   { 'plan': actions, 'unlisted-share': isUnlisted }: RootTokenScript,
 ): Promise<void> {
   const options: SharePromptOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
-  if (isUnauthenticatedCeremony(run)) {
-    if (!isSettled(run)) await generateRootAndApplyPlan(run, actions, options);
+  if (isRunningWithoutToken(run)) {
+    if (!isRootTokenCleanedUp(run)) await generateRootAndApplyPlan(run, actions, options);
   } else if (isRootTokenPlanApplied(run, actions)) {
     // Only the revocation remains, which needs no shares and no new root token.
     await revokeOrphanedRootTokens(run);
   } else {
     await applyWithToken(run, actions, options);
   }
-  await run.record({ event: 'check', code: APPLIED, ok: true, finding: 'all actions of the plan were applied' });
+  await run.record({ event: 'check', code: PLAN_APPLIED_CHECK, ok: true, finding: 'all actions of the plan were applied' });
 }
 
 async function applyWithToken(
@@ -234,8 +234,8 @@ async function applyWithToken(
  * Reports whether a stopped ceremony left no root token and no attempt on the active node, so that it can release its
  * lock. If so, also reports attempts on other peers that may become active again.
  */
-async function leftNothing(run: CeremonyContext): Promise<boolean> {
-  if (mayHaveUnrevokedRootToken(run) || isUnauthenticatedCeremony(run)) return false;
+async function canReleaseLock(run: CeremonyContext): Promise<boolean> {
+  if (mayHaveUnrevokedRootToken(run) || isRunningWithoutToken(run)) return false;
   const { started } = await withActivePeerSession(run, readRootGenerationStatus);
   if (!started) await reportStaleRootGenerations(run);
   return !started;
@@ -265,7 +265,7 @@ function compareStep(): CeremonyStep {
   };
 }
 
-async function countFindings(session: PeerSession): Promise<readonly PreflightFinding[]> {
+async function checkRootTokensCountable(session: PeerSession): Promise<readonly PreflightFinding[]> {
   try {
     const { length } = await listRootTokens(session);
     return [passedCheck(ROOT_TOKENS_CHECK_CODE, `${length} root tokens exist now`)];

@@ -22,8 +22,8 @@ const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring
 
 type RotateKeyringScript = v.InferOutput<typeof rotateKeyringScript>;
 
-const BEFORE = 'keyring-before';
-const AFTER = 'keyring-after';
+const KEYRING_BEFORE_CHECK = 'keyring-before';
+const KEYRING_AFTER_CHECK = 'keyring-after';
 /** Time allowed for the new term to appear after a rotation's response was lost. */
 const NEW_TERM_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 250;
@@ -44,7 +44,7 @@ export const rotateKeyringCeremony: CeremonyKind<RotateKeyringScript> = {
       ...checkPeersReachable(surveys),
       ...checkSameVersion(surveys),
       ...checkClockSkew(surveys, run.policy),
-      ...(await runAuthenticatedChecks(run, surveys, keyringFindings)),
+      ...(await runAuthenticatedChecks(run, surveys, describeKeyring)),
     ];
   },
 
@@ -57,11 +57,11 @@ function rotateStep(): CeremonyStep {
     title: 'rotate the encryption key once, which adds a keyring term',
     who: 'administrator',
     async done(run) {
-      const before = termBefore(run);
+      const before = readRecordedTerm(run);
       if (before === undefined) return false;
       return withActiveNodeChangeDetection(run, async ({ session }) => {
         const { term } = await readTerm(session);
-        if (term > before) await recordAfter(run, before, term);
+        if (term > before) await recordNewTerm(run, before, term);
         return term > before;
       });
     },
@@ -71,14 +71,14 @@ function rotateStep(): CeremonyStep {
 
 async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Promise<void> {
   const { session } = leadership;
-  for (const { message } of await keyringFindings(session)) run.people.say(message);
+  for (const { message } of await describeKeyring(session)) run.people.say(message);
   const now = await readTerm(session);
   // An earlier session may already have sent the request, so compare with the term that it recorded.
-  const before = termBefore(run) ?? now.term;
-  if (termBefore(run) === undefined) {
+  const before = readRecordedTerm(run) ?? now.term;
+  if (readRecordedTerm(run) === undefined) {
     await run.record({
       event: 'check',
-      code: BEFORE,
+      code: KEYRING_BEFORE_CHECK,
       ok: true,
       finding: `the keyring is at term ${now.term}`,
       facts: { term: now.term, installed: now.installed },
@@ -87,7 +87,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
   const path = writePath('rotateKey', { operation: await session.peer.endpoint('rotate-keyring') });
   for (const again of [false, true]) {
     await leadership.check(run);
-    const sent = await send(session, path);
+    const sent = await sendRotation(session, path);
     const { term } = await pollUntil(
       () => readTerm(session),
       (found) => found.term > before,
@@ -96,7 +96,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
     if (term > before) {
       const status = sent === 'done' ? 204 : 0;
       await run.record({ event: 'write', peer: session.peer.name, request: `POST ${path}`, fields: [], status });
-      await recordAfter(run, before, term);
+      await recordNewTerm(run, before, term);
       return;
     }
     // Retry once if the connection failed and the term is unchanged. A request that timed out may still be in flight.
@@ -111,7 +111,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
  * Sends the rotation request.
  * @throws QuorateError `denied`, `server-error` if the server refuses it.
  */
-async function send(session: PeerSession, path: string): Promise<'done' | 'broken off' | 'timed out'> {
+async function sendRotation(session: PeerSession, path: string): Promise<'done' | 'broken off' | 'timed out'> {
   try {
     const reply = await session.request('POST', path, {});
     if (reply.status === 200 || reply.status === 204) return 'done';
@@ -130,11 +130,11 @@ async function send(session: PeerSession, path: string): Promise<'done' | 'broke
   }
 }
 
-async function recordAfter(run: CeremonyContext, before: number, term: number): Promise<void> {
-  if (findRecordedChecks(run.events, AFTER).length > 0) return;
+async function recordNewTerm(run: CeremonyContext, before: number, term: number): Promise<void> {
+  if (findRecordedChecks(run.events, KEYRING_AFTER_CHECK).length > 0) return;
   const finding = `the keyring went from term ${before} to term ${term}`;
   run.people.say(finding);
-  await run.record({ event: 'check', code: AFTER, ok: true, finding, facts: { before, term } });
+  await run.record({ event: 'check', code: KEYRING_AFTER_CHECK, ok: true, finding, facts: { before, term } });
   if (term === before + 1) return;
   await run.record({
     event: 'exception',
@@ -146,7 +146,7 @@ async function recordAfter(run: CeremonyContext, before: number, term: number): 
 }
 
 /** Describes the current term and the automatic rotation settings. */
-async function keyringFindings(session: PeerSession): Promise<readonly PreflightFinding[]> {
+async function describeKeyring(session: PeerSession): Promise<readonly PreflightFinding[]> {
   const { term, installed, encryptions } = await readTerm(session);
   const operation = await session.peer.endpoint('rotate-keyring');
   const [method, path] = apiCall('readKeyringRotationConfig', { operation });
@@ -156,7 +156,7 @@ async function keyringFindings(session: PeerSession): Promise<readonly Preflight
     reply.status !== 200
       ? `cannot read the automatic rotation settings (${path}: ${reply.status})`
       : enabled === true
-        ? `automatic rotation: on, after ${plain(operations)} operations or an interval of ${plain(interval)} s (0: no interval)`
+        ? `automatic rotation: on, after ${formatScalar(operations)} operations or an interval of ${formatScalar(interval)} s (0: no interval)`
         : 'automatic rotation: off';
   return [
     passedCheck('keyring', `keyring term ${term}, installed ${installed}, about ${encryptions} encryptions so far`),
@@ -189,11 +189,11 @@ async function readTerm(session: PeerSession): Promise<Term> {
   };
 }
 
-function termBefore(run: CeremonyContext): number | undefined {
-  const term = findRecordedChecks(run.events, BEFORE)[0]?.facts?.['term'];
+function readRecordedTerm(run: CeremonyContext): number | undefined {
+  const term = findRecordedChecks(run.events, KEYRING_BEFORE_CHECK)[0]?.facts?.['term'];
   return typeof term === 'number' ? term : undefined;
 }
 
-function plain(value: unknown): string {
+function formatScalar(value: unknown): string {
   return typeof value === 'number' || typeof value === 'string' ? String(value) : 'unknown';
 }

@@ -39,7 +39,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   name: 'rotate-root-key',
   schema: rotateRootKeyScript,
   faults(script) {
-    const issuing = issuingScript(script);
+    const issuing = toShareRotationScript(script);
     if (issuing !== undefined) return validateRotationScript(issuing);
     const faults = [...validateParticipants(script)];
     for (const name of ['shares', 'threshold', 'custodians'] as const) {
@@ -52,7 +52,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   },
   async preflight(script, run) {
     const purpose = 'rotate-root-key';
-    const issuing = issuingScript(script);
+    const issuing = toShareRotationScript(script);
     if (issuing === undefined) {
       const findings = await runRotationPreflight(run, { purpose, takesEffect: true, shares: 'rotate-recovery-key' });
       return [...findings, ...checkEnoughCustodiansHaveSshKeys(run)];
@@ -61,7 +61,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   },
   remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-root-key' }),
   steps(script, keys) {
-    const issuing = issuingScript(script);
+    const issuing = toShareRotationScript(script);
     if (issuing !== undefined) return createRotationSteps(createRotationPlan(issuing, 'rotate-root-key', keys));
     const { snapshot, cold } = script;
     return createAutoUnsealRotationSteps(omitUndefined({ snapshot, cold }));
@@ -69,7 +69,7 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
 };
 
 /** Returns the script as a `RotationScript` if it issues shares and is complete, otherwise undefined. */
-function issuingScript({
+function toShareRotationScript({
   seal,
   shares,
   threshold,

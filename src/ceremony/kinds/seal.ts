@@ -25,7 +25,7 @@ const sealScript = v.strictObject({
 
 type SealScript = v.InferOutput<typeof sealScript>;
 
-const QUORUM = 'unseal-quorum';
+const UNSEAL_QUORUM_CHECK = 'unseal-quorum';
 
 /** Seals every peer, after verifying that the cluster can be unsealed again. */
 export const sealCeremony: CeremonyKind<SealScript> = {
@@ -45,8 +45,8 @@ export const sealCeremony: CeremonyKind<SealScript> = {
         message: `${surveys.length - mute.length} of ${surveys.length} peers are reachable`,
         ...(mute.length < surveys.length ? {} : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
-      ...byHandNotice(countStandbysThatCannotBeSealed(surveys)),
-      ...(await runAuthenticatedChecks(answering(run, surveys), surveys)),
+      ...manualStopNotice(countStandbysThatCannotBeSealed(surveys)),
+      ...(await runAuthenticatedChecks(withReachablePeers(run, surveys), surveys)),
     ];
   },
 
@@ -60,7 +60,7 @@ export const sealCeremony: CeremonyKind<SealScript> = {
   ],
 };
 
-function byHandNotice(count: number): readonly PreflightFinding[] {
+function manualStopNotice(count: number): readonly PreflightFinding[] {
   if (count === 0) return [];
   const servers = formatCount(count, 'server', 'servers');
   const text = `Vault seals only the active node, and electing one needs a majority. Expect to stop or restart ${servers} manually when prompted.`;
@@ -68,7 +68,7 @@ function byHandNotice(count: number): readonly PreflightFinding[] {
 }
 
 /** Returns a context without the unreachable peers, which cannot be checked and must not prevent sealing the others. */
-function answering(run: PreflightContext, surveys: readonly PeerStatus[]): PreflightContext {
+function withReachablePeers(run: PreflightContext, surveys: readonly PeerStatus[]): PreflightContext {
   const peers = surveys.filter(({ state }) => state !== 'unreachable').map(({ peer }) => peer);
   return { ...run, cluster: { ...run.cluster, peers } };
 }
@@ -100,7 +100,7 @@ function quorumStep(script: SealScript): CeremonyStep {
     who: script['without-quorum'] ? 'administrator' : 'custodians',
     // Resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
-      findRecordedChecks(run.events, QUORUM).some(({ facts }) => facts?.['shown'] !== undefined) ||
+      findRecordedChecks(run.events, UNSEAL_QUORUM_CHECK).some(({ facts }) => facts?.['shown'] !== undefined) ||
       run.events.some((one) => one.event === 'exception' && one.expected === EXPECTED_UNSEAL_QUORUM),
     run: (run) => (script['without-quorum'] ? confirmSealWithoutQuorum(run) : proveUnsealable(run)),
   };
@@ -109,7 +109,7 @@ function quorumStep(script: SealScript): CeremonyStep {
 /** Verifies that the cluster can be unsealed again. Uses the servers' seal type: the roster may predate a migration. */
 async function proveUnsealable(run: CeremonyContext): Promise<void> {
   const surveys = await fetchClusterStatus(run);
-  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return showShares(run);
+  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return checkSharesAgainstRoster(run);
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
   // Sealing Vault leaves too few standbys to elect an active node, which the test needs.
   if (!surveys.some(isPeerUnsealed) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
@@ -120,7 +120,7 @@ async function proveUnsealable(run: CeremonyContext): Promise<void> {
   }
   const peer = await assertAutoUnsealWorks(run, surveys);
   const finding = `the auto-unseal mechanism of ${peer} has encrypted a test value; decryption was not tested`;
-  await run.record({ event: 'check', code: QUORUM, ok: true, finding });
+  await run.record({ event: 'check', code: UNSEAL_QUORUM_CHECK, ok: true, finding });
 }
 
 const areAllSealed = (surveys: readonly PeerStatus[]): boolean => surveys.every(({ state }) => state === 'sealed');
@@ -148,7 +148,7 @@ async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
 }
 
 /** Checks a threshold of shares against the roster's fingerprints. No share is sent to a server. */
-async function showShares(run: CeremonyContext): Promise<void> {
+async function checkSharesAgainstRoster(run: CeremonyContext): Promise<void> {
   const { roster } = run;
   if (roster === undefined) {
     throw new QuorateError('roster-invalid', 'cannot verify the shares without a roster', {
@@ -163,19 +163,19 @@ async function showShares(run: CeremonyContext): Promise<void> {
         run.people.say(`${holder}: matches the roster (generation ${generation}).`);
       })
     : verifySharesRemotely(run, run.remote, set, threshold));
-  if (shown.size < threshold) throw tooFew(shown.size, threshold);
+  if (shown.size < threshold) throw tooFewSharesError(shown.size, threshold);
   const holders = [...shown.values()];
   for (const event of buildCustodianEvents(run.events, roster, holders)) await run.record(event);
   await run.record({
     event: 'check',
-    code: QUORUM,
+    code: UNSEAL_QUORUM_CHECK,
     ok: true,
     finding: `unseal shares checked against the roster, and not sent: ${holders.join(', ')}`.slice(0, 390),
     facts: { shown: shown.size, threshold, generation: roster.generation },
   });
 }
 
-function tooFew(shown: number, threshold: number): QuorateError {
+function tooFewSharesError(shown: number, threshold: number): QuorateError {
   return new QuorateError(
     'ceremony-interrupted',
     `only ${shown} of ${threshold} custodians have entered their share; nothing was sealed`,

@@ -82,7 +82,7 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
             ),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
-      ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(noted),
+      ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(downgradeFinding),
     ];
   },
 
@@ -95,7 +95,7 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
  * Downgrades an error finding to a recorded remark. A cluster must also be unsealable in the middle of an upgrade or
  * with clock skew.
  */
-function noted(finding: PreflightFinding): PreflightFinding {
+function downgradeFinding(finding: PreflightFinding): PreflightFinding {
   return !isErrorFinding(finding) ? finding : passedCheck(finding.code, `${finding.message}; unsealing continues`);
 }
 
@@ -110,27 +110,27 @@ function collectStep(script: UnsealScript): CeremonyStep {
     async done(run) {
       const surveys = await fetchPeerStatuses(selectPeers(script, run.cluster.peers), { signal: run.signal });
       const open = surveys.every(isPeerUnsealed);
-      return open && (await areNamespacesUnsealed(run, innerNamespaces(script, run)));
+      return open && (await areNamespacesUnsealed(run, selectNamespaces(script, run)));
     },
     async run(run) {
       const peers = selectPeers(script, run.cluster.peers);
       for (const { message } of (await joinUninitialisedPodsToRaft(run, peers)).failures)
         run.people.say(`  ${message}`);
-      const left = await openPeers(run, peers, script);
+      const left = await unsealSelectedPeers(run, peers, script);
       // Namespaces can be reached only through an unsealed peer.
-      const inner = left.length < peers.length ? innerNamespaces(script, run) : [];
-      const shut = await unsealNamespaces(run, inner, (inside) => openPeers(inside, inside.cluster.peers, script));
+      const inner = left.length < peers.length ? selectNamespaces(script, run) : [];
+      const shut = await unsealNamespaces(run, inner, (inside) => unsealSelectedPeers(inside, inside.cluster.peers, script));
       if (left.length > 0) {
         const empty = (await fetchPeerStatuses(peers, { signal: run.signal })).filter(isEmpty);
-        throw stillSealed(run, [...left, ...shut], { open: peers.length - left.length, peers: peers.length, empty });
+        throw stillSealedError(run, [...left, ...shut], { open: peers.length - left.length, peers: peers.length, empty });
       }
-      if (shut.length > 0) throw namespacesSealed(shut);
+      if (shut.length > 0) throw namespacesSealedError(shut);
     },
   };
 }
 
 /** Returns the namespaces to unseal after the cluster. A script that names peers has none by default. */
-function innerNamespaces(script: UnsealScript, run: CeremonyContext): readonly string[] {
+function selectNamespaces(script: UnsealScript, run: CeremonyContext): readonly string[] {
   if (script.namespace !== undefined || run.enter === undefined) return [];
   return script.namespaces ?? (script.peers === undefined ? (run.cluster.namespaces ?? []) : []);
 }
@@ -139,7 +139,7 @@ function innerNamespaces(script: UnsealScript, run: CeremonyContext): readonly s
  * Unseals `peers`.
  * @returns the peers that are not unsealed, each with the reason.
  */
-async function openPeers(
+async function unsealSelectedPeers(
   run: CeremonyContext,
   peers: readonly Peer[],
   script: UnsealScript,
@@ -217,12 +217,12 @@ async function assertInitialised(run: CeremonyContext, surveys: readonly PeerSta
   }
   const names = answering.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError('not-initialised', `no data on ${names}, although this cluster was initialised before`, {
-    hint: `${joinFirst(answering)}The commands for joining a peer are in docs/recovery.md.`,
+    hint: `${formatJoinHint(answering)}The commands for joining a peer are in docs/recovery.md.`,
   });
 }
 
 /** Returns the hint for joining uninitialised peers, which they must do before they can be unsealed. */
-function joinFirst(empty: readonly PeerStatus[]): string {
+function formatJoinHint(empty: readonly PeerStatus[]): string {
   return empty.length === 0 ? '' : `${formatUninitialisedPeerHint(empty.map(({ peer }) => peer.name))} `;
 }
 
@@ -307,7 +307,7 @@ function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
   );
 }
 
-function stillSealed(
+function stillSealedError(
   { cluster }: CeremonyContext,
   left: readonly UnsealFailure[],
   { open, peers, empty }: { readonly open: number; readonly peers: number; readonly empty: readonly PeerStatus[] },
@@ -323,25 +323,25 @@ function stillSealed(
     ...(rest.length === 0
       ? []
       : [
-          `${joinFirst(empty)}${formatStaleConfigHint(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
+          `${formatJoinHint(empty)}${formatStaleConfigHint(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
         ]),
   ];
   return new QuorateError(
     'sealed',
     inside !== undefined && left.some(({ peer }) => peer === inside)
-      ? whyLeft(left)
-      : `${open} of ${peers} peers are unsealed; ${whyLeft(left)}`,
+      ? formatUnsealFailures(left)
+      : `${open} of ${peers} peers are unsealed; ${formatUnsealFailures(left)}`,
     { hint: hints.join(' ') },
   );
 }
 
-function namespacesSealed(left: readonly UnsealFailure[]): QuorateError {
+function namespacesSealedError(left: readonly UnsealFailure[]): QuorateError {
   const [first, ...more] = new Set(left.map(({ peer }) => peer));
-  return new QuorateError('sealed', `the cluster is unsealed; ${whyLeft(left)}`, {
+  return new QuorateError('sealed', `the cluster is unsealed; ${formatUnsealFailures(left)}`, {
     hint: `When the namespace custodians are available, run: quorate unseal${more.length === 0 ? ` --namespace ${first ?? ''}` : ''}`,
   });
 }
 
-function whyLeft(left: readonly UnsealFailure[]): string {
+function formatUnsealFailures(left: readonly UnsealFailure[]): string {
   return left.map((one) => prefixWithPeerName(one.peer, one.why)).join('; ');
 }

@@ -42,8 +42,8 @@ const verifySnapshotScript = v.strictObject({
 
 type VerifySnapshotScript = v.InferOutput<typeof verifySnapshotScript>;
 
-const READABLE = 'snapshot-readable';
-const SEALED_NAMESPACES = 'sealed-namespaces';
+const READABLE_CHECK = 'snapshot-readable';
+const SEALED_NAMESPACES_CHECK = 'sealed-namespaces';
 /** The allowed settings. Any other could point the temporary server at production's storage, listeners or audit log. */
 const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
 
@@ -78,9 +78,9 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
       who: 'custodians',
       done: (run) => {
         const latest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
-        return findRecordedChecks(run.events, READABLE).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
+        return findRecordedChecks(run.events, READABLE_CHECK).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
       },
-      run: (run) => openAndRead(run, script),
+      run: (run) => unsealAndDecrypt(run, script),
     },
   ],
 };
@@ -89,9 +89,9 @@ function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly 
   if (count === 0) return [];
   return [
     failedCheck(
-      SEALED_NAMESPACES,
+      SEALED_NAMESPACES_CHECK,
       `${formatCount(count, 'namespace has its', 'namespaces have their')} own seal, which a server in recovery mode cannot unseal`,
-      `To verify the rest, add --accept ${SEALED_NAMESPACES} --reason TEXT.`,
+      `To verify the rest, add --accept ${SEALED_NAMESPACES_CHECK} --reason TEXT.`,
     ),
   ];
 }
@@ -127,7 +127,7 @@ async function assertSealConfig(
   });
 }
 
-async function openAndRead(run: CeremonyContext, script: VerifySnapshotScript): Promise<void> {
+async function unsealAndDecrypt(run: CeremonyContext, script: VerifySnapshotScript): Promise<void> {
   const { snapshot, roster } = await reloadChosenSnapshot(run, script);
   await assertSealConfig(run, script, snapshot);
   const { 'seal-config': file, 'seal-env': variables = [] } = script;
@@ -160,13 +160,13 @@ async function recordResult(
   result: SnapshotDecryptionResult,
 ): Promise<void> {
   const { failures, ...counts } = result;
-  const unread = counts.failed + (isFailedCheckOverridden(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
+  const unread = counts.failed + (isFailedCheckOverridden(run, SEALED_NAMESPACES_CHECK) ? 0 : counts.sealed);
   const ok = unread === 0 && counts.decrypted > 0;
   const sealed = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
   const finding = ok
     ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealed}`
     : `${unread} of the snapshot's ${entries} entries cannot be read`;
-  await run.record({ event: 'check', code: READABLE, ok, finding, facts: { digest, ...counts } });
+  await run.record({ event: 'check', code: READABLE_CHECK, ok, finding, facts: { digest, ...counts } });
   if (ok) {
     run.people.say(`  ${finding}`);
     return;

@@ -60,7 +60,7 @@ export interface RestartCommand {
 }
 
 /** A manual step in machine-readable form, so that a program can carry it out on a temporary cluster. */
-export type ServerOperatorInstruction =
+export type ManualServerTask =
   | { readonly action: 'restart'; readonly peer: string; readonly command?: RestartCommand }
   | { readonly action: 'stop' | 'start-empty'; readonly peer: string }
   /** A restart with the new seal stanza. With `both`, the old stanza is kept too. */
@@ -71,7 +71,7 @@ export type ServerOperatorInstruction =
 export interface ManualStep {
   readonly say: string;
   readonly fields: readonly string[];
-  readonly task?: ServerOperatorInstruction | undefined;
+  readonly task?: ManualServerTask | undefined;
 }
 
 /**

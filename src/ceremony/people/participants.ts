@@ -2,13 +2,13 @@ import { filterRecordLines, type RecordEvent } from '../record/events.ts';
 import type { Roster, RosterEntry } from '../roster/schema.ts';
 import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-schema.ts';
 
-type Named = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
+type ScriptParticipant = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 
 /** Builds the record's `participant` events for the people that a script names. */
-export function buildParticipantEvents(script: BaseCeremonyScript, custodians: readonly Named[]): RecordEvent[] {
+export function buildParticipantEvents(script: BaseCeremonyScript, custodians: readonly ScriptParticipant[]): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
-    (one: Named): RecordEvent => ({
+    (one: ScriptParticipant): RecordEvent => ({
       event: 'participant',
       role,
       name: one.name,
@@ -48,7 +48,7 @@ export function findCustodiansMissingFromScript(
     if (line.event !== 'share.accepted' || line.who === undefined || named.has(line.who)) continue;
     const { who, fingerprint } = line;
     const entry = entries.find((one) => one.holder === who && `sha256:${one.fingerprint.sha256}` === fingerprint);
-    if (entry !== undefined || !found.has(who)) found.set(who, custodianEvent(who, entry));
+    if (entry !== undefined || !found.has(who)) found.set(who, buildCustodianEvent(who, entry));
   }
   return [...found.values()];
 }
@@ -65,7 +65,7 @@ export function buildCustodianEvents(
   const named = listParticipantNames(lines);
   return [...new Set(holders)].flatMap((name) => {
     const entry = roster.shares.find(({ holder }) => holder === name);
-    return entry === undefined || named.has(name) ? [] : [custodianEvent(name, entry)];
+    return entry === undefined || named.has(name) ? [] : [buildCustodianEvent(name, entry)];
   });
 }
 
@@ -73,6 +73,6 @@ function listParticipantNames(lines: readonly RecordEvent[]): ReadonlySet<string
   return new Set(filterRecordLines(lines, 'participant').map(({ name }) => name));
 }
 
-function custodianEvent(name: string, entry: RosterEntry | undefined): RecordEvent {
+function buildCustodianEvent(name: string, entry: RosterEntry | undefined): RecordEvent {
   return { event: 'participant', role: 'custodian', name, pgp: entry?.pgp, ssh: entry?.ssh };
 }

@@ -7,24 +7,24 @@ import { describeCharacter, UNICODE_SPACES } from '../../core/text-encoding.ts';
  */
 
 /** Matches a valid name. A combining mark (a vowel sign, an accent) must follow a letter or digit. */
-const NAME = /^[\p{L}\p{N}]\p{M}*(?:[\p{L}\p{N}]\p{M}*|[ .'@_-])*$/u;
+const PERSON_NAME_PATTERN = /^[\p{L}\p{N}]\p{M}*(?:[\p{L}\p{N}]\p{M}*|[ .'@_-])*$/u;
 /** Matches combining marks, and the Hangul jamo into which some systems decompose Korean syllables. */
-const COMPOSABLE = /[\p{M}\u1100-\u11ff]/u;
-const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
-const SHAPE = "a name of letters, digits, spaces and . ' @ _ -";
+const COMPOSABLE_PATTERN = /[\p{M}\u1100-\u11ff]/u;
+const INVISIBLE_PATTERN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
+const VALID_NAME_DESCRIPTION = "a name of letters, digits, spaces and . ' @ _ -";
 
 /** Returns the canonical spelling of a name. */
 export function normalisePersonName(name: string): string {
   const typed = name.replaceAll(UNICODE_SPACES, ' ').replaceAll('\u2019', "'");
-  return COMPOSABLE.test(typed) ? typed.normalize('NFC') : typed;
+  return COMPOSABLE_PATTERN.test(typed) ? typed.normalize('NFC') : typed;
 }
 
-export const isValidPersonName = (name: string): boolean => NAME.test(name) && !INVISIBLE.test(name);
+export const isValidPersonName = (name: string): boolean => PERSON_NAME_PATTERN.test(name) && !INVISIBLE_PATTERN.test(name);
 
 /** Describes the allowed characters, or names the invisible character if there is one. */
 export function describeInvalidName(name: string): string {
-  const [invisible] = INVISIBLE.exec(name) ?? [];
-  if (invisible === undefined) return SHAPE;
+  const [invisible] = INVISIBLE_PATTERN.exec(name) ?? [];
+  if (invisible === undefined) return VALID_NAME_DESCRIPTION;
   return `the name contains the invisible character ${describeCharacter(invisible)}; retype it`;
 }
 

@@ -18,7 +18,7 @@ export async function applyRootTokenPlan(
 ): Promise<void> {
   for (const [index, one] of plan.entries()) {
     if (isPlanActionDone(run, index)) continue;
-    await act(run, session, one, formatPlanActionTitle(one, index));
+    await applyAction(run, session, one, formatPlanActionTitle(one, index));
     await run.record({ event: 'plan.done', action: index + 1 });
   }
 }
@@ -33,13 +33,13 @@ export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, in
   return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
 }
 
-async function act(run: CeremonyContext, session: PeerSession, one: RootTokenPlanAction, title: string): Promise<void> {
+async function applyAction(run: CeremonyContext, session: PeerSession, one: RootTokenPlanAction, title: string): Promise<void> {
   switch (one.action) {
     case 'write':
       await applyCeremonyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);
       return;
     case 'delete':
-      await remove(run, session, one.path);
+      await deletePath(run, session, one.path);
       return;
     case 'read':
       await readAndCheck(run, session, one, title);
@@ -67,7 +67,7 @@ async function readAndCheck(
   });
 }
 
-async function remove(run: CeremonyContext, session: PeerSession, path: string): Promise<void> {
+async function deletePath(run: CeremonyContext, session: PeerSession, path: string): Promise<void> {
   let lost: QuorateError | undefined;
   const reply = await session.request('DELETE', path, undefined, { signal: run.signal }).catch((error: unknown) => {
     if (!isNoResponseError(error)) throw error;

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
+import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
@@ -107,7 +107,7 @@ async function findDifferingFields(
   const comparable = Object.entries(data).filter(([key]) => key in there);
   if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
   const different = comparable
-    .filter(([key, value]) => !writtenFieldMatchesVault(key, value, there))
+    .filter(([key, value]) => !fieldMatchesReadBack(key, value, there))
     .map(([key]) => key);
   return different.length === 0 ? 'none' : different.join(', ');
 }

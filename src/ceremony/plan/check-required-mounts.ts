@@ -31,16 +31,16 @@ export async function findMissingPlanPrerequisite(
   if (one === undefined) return undefined;
   const before = plan.slice(0, index);
   const mount = parseMountPath(one.path);
-  if (mount !== undefined) return lacksMount(session, before, one, mount);
-  const above = mountAbove(before, one.path);
+  if (mount !== undefined) return findMissingMount(session, before, one, mount);
+  const above = findEarlierMountAction(before, one.path);
   if (above?.one.action === 'write') return undefined;
   if (above !== undefined) {
     return one.action === 'write'
       ? `${formatPlanActionTitle(above.one, above.index)} removes the mount that this action needs`
       : undefined;
   }
-  if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return lacksAudit(session, one);
-  if (one.path.startsWith('sys/namespaces/') && (await isFreeVault(session))) {
+  if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return findAuditRestriction(session, one);
+  if (one.path.startsWith('sys/namespaces/') && (await isCommunityVault(session))) {
     return 'namespaces need OpenBao, or HashiCorp Vault Enterprise';
   }
   const help = await fetchPathHelp(session, one.path);
@@ -53,10 +53,10 @@ export async function findMissingPlanPrerequisite(
       : `no secrets engine is enabled at ${first}/`;
   }
   if (help.status === 404) return `${await describeServer(session)} has no such path`;
-  return refusesMethod(one, help);
+  return findUnsupportedMethod(one, help);
 }
 
-async function lacksMount(
+async function findMissingMount(
   session: PeerSession,
   before: RootTokenPlan,
   one: RootTokenPlanAction,
@@ -71,12 +71,12 @@ async function lacksMount(
       ? !isUnmountedPathResponse(await fetchPathHelp(session, at))
       : last.action === 'write';
   const what = kind === 'auth' ? 'auth method' : 'secrets engine';
-  if (one.action === 'write' && !tunes) return isThere ? undefined : lacksType(session, kind, one.data['type']);
+  if (one.action === 'write' && !tunes) return isThere ? undefined : findMissingPlugin(session, kind, one.data['type']);
   return isThere || one.action === 'delete' ? undefined : `no ${what} is enabled at ${at}/`;
 }
 
 /** Returns a message if the server has no plugin of this type, as far as the token can read the catalogue. */
-async function lacksType(session: PeerSession, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
+async function findMissingPlugin(session: PeerSession, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
   // `kv-v2` is an alias for `kv` with a version option.
   const name = typeof type === 'string' ? type.replace(/^kv-v[12]$/, 'kv') : '';
   if (!/^[\w-]+$/.test(name) || name === 'plugin') return undefined;
@@ -85,7 +85,7 @@ async function lacksType(session: PeerSession, kind: MountPath['kind'], type: un
   return status === 404 ? `${await describeServer(session)} has no plugin ${name}` : undefined;
 }
 
-async function lacksAudit(session: PeerSession, one: RootTokenPlanAction): Promise<string | undefined> {
+async function findAuditRestriction(session: PeerSession, one: RootTokenPlanAction): Promise<string | undefined> {
   if (one.action !== 'write') return undefined;
   const { flavour } = await session.peer.sealStatus();
   return flavour === 'openbao'
@@ -93,7 +93,7 @@ async function lacksAudit(session: PeerSession, one: RootTokenPlanAction): Promi
     : undefined;
 }
 
-function refusesMethod(one: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
+function findUnsupportedMethod(one: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
   if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
@@ -119,7 +119,7 @@ function parseMountPath(path: string): MountPath | undefined {
 }
 
 /** Finds the last earlier action that enables or disables the mount containing `path`. */
-function mountAbove(
+function findEarlierMountAction(
   before: RootTokenPlan,
   path: string,
 ): { readonly one: RootTokenPlanAction; readonly index: number } | undefined {
@@ -136,7 +136,7 @@ function fetchPathHelp(session: PeerSession, path: string): Promise<VaultRespons
 }
 
 /** Reports whether this is Vault's community edition, whose help also lists Enterprise-only paths (1.14.0 to 2.0.1). */
-async function isFreeVault({ peer }: PeerSession): Promise<boolean> {
+async function isCommunityVault({ peer }: PeerSession): Promise<boolean> {
   const { flavour, version } = await peer.sealStatus();
   if (flavour !== 'vault') return false;
   return version === '' ? (await peer.health()).enterprise === false : !/\+(?:ent|prem)/.test(version);

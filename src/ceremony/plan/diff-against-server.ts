@@ -1,4 +1,4 @@
-import { diffLines, writtenFieldMatchesVault } from '../../core/documents/diff.ts';
+import { diffLines, fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { flattenMountConfig, readBackApiPath } from './apply-vault-api-writes.ts';
@@ -28,34 +28,34 @@ export async function diffPlanAgainstServer(
   const findings: PreflightFinding[] = [];
   for (const [index, one] of plan.entries()) {
     if (isDone(index)) {
-      findings.push(passedCheck('plan', printable(`${formatPlanActionTitle(one, index)}: already applied`)));
+      findings.push(passedCheck('plan', sanitiseLine(`${formatPlanActionTitle(one, index)}: already applied`)));
       continue;
     }
     const there = await readPathState(session, one);
     const written = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
     const missing =
-      (await findMissingPlanPrerequisite(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
+      (await findMissingPlanPrerequisite(session, plan, index)) ?? (written ? undefined : findConflict(one, there));
     const ok = missing === undefined;
-    const [said = '', ...lines] = describe(one, there);
+    const [said = '', ...lines] = describeAction(one, there);
     const head = missing ?? said;
     const title = `${formatPlanActionTitle(one, index)}: ${head}`;
     findings.push({
       code: 'plan',
       severity: ok ? 'ok' : 'error',
-      message: printable(title),
+      message: sanitiseLine(title),
       ...(ok
         ? {}
         : {
             fix: 'This planned root token action would fail after the shares were submitted. Correct the plan in the ceremony script, or the server.',
           }),
     });
-    for (const line of lines) findings.push(passedCheck('plan', printable(`    ${line}`)));
+    for (const line of lines) findings.push(passedCheck('plan', sanitiseLine(`    ${line}`)));
   }
   return findings;
 }
 
 /** Returns the reason why an action must fail, given the path's current state, or undefined. */
-function contradiction(one: RootTokenPlanAction, there: PathState): string | undefined {
+function findConflict(one: RootTokenPlanAction, there: PathState): string | undefined {
   if (one.action === 'read' && one.expect !== undefined) {
     if (there.kind === 'absent') return 'expected, but does not exist';
     if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields))
@@ -64,7 +64,7 @@ function contradiction(one: RootTokenPlanAction, there: PathState): string | und
   const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
   if (!enables || there.kind !== 'there') return undefined;
   const different = Object.entries(one.data).flatMap(([key, value]) =>
-    key in there.fields && !writtenFieldMatchesVault(key, value, there.fields) ? [key] : [],
+    key in there.fields && !fieldMatchesReadBack(key, value, there.fields) ? [key] : [],
   );
   return different.length === 0
     ? undefined
@@ -77,7 +77,7 @@ export function hasExpectedFields(
   fields: Readonly<Record<string, unknown>>,
 ): boolean {
   return Object.entries(expected).every(
-    ([key, value]) => key in fields && writtenFieldMatchesVault(key, value, fields),
+    ([key, value]) => key in fields && fieldMatchesReadBack(key, value, fields),
   );
 }
 
@@ -93,7 +93,7 @@ async function readPathState(session: PeerSession, { path }: RootTokenPlanAction
   }
 }
 
-function describe(one: RootTokenPlanAction, there: PathState): readonly string[] {
+function describeAction(one: RootTokenPlanAction, there: PathState): readonly string[] {
   const state =
     there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
   if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
@@ -107,49 +107,49 @@ function describe(one: RootTokenPlanAction, there: PathState): readonly string[]
     ];
   }
   if (there.kind !== 'there') {
-    const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
-    return [there.kind === 'absent' ? 'new' : state, ...capped(all)];
+    const all = Object.entries(one.data).flatMap(([key, value]) => formatAddedField(key, value));
+    return [there.kind === 'absent' ? 'new' : state, ...truncateLines(all)];
   }
   const different = Object.entries(one.data).filter(
-    ([key, value]) => !writtenFieldMatchesVault(key, value, there.fields),
+    ([key, value]) => !fieldMatchesReadBack(key, value, there.fields),
   );
   if (different.length === 0) return ['no change'];
-  const may = showsValues(one.path);
+  const may = mayShowValues(one.path);
   return [
     `changes ${different.map(([key]) => key).join(', ')}`,
-    ...capped(different.flatMap(([key, value]) => asChanged(key, value, there.fields, may))),
+    ...truncateLines(different.flatMap(([key, value]) => formatChangedField(key, value, there.fields, may))),
   ];
 }
 
-function asChanged(
+function formatChangedField(
   key: string,
   value: unknown,
   fields: Readonly<Record<string, unknown>>,
   mayShow: boolean,
 ): readonly string[] {
-  if (!(key in fields)) return asAdded(key, value);
-  if (!mayShow) return [`- ${key}: (current value not shown)`, ...asAdded(key, value)];
-  const before = text(fields[key]);
-  const after = text(value);
+  if (!(key in fields)) return formatAddedField(key, value);
+  if (!mayShow) return [`- ${key}: (current value not shown)`, ...formatAddedField(key, value)];
+  const before = formatValue(fields[key]);
+  const after = formatValue(value);
   if (!before.includes('\n') && !after.includes('\n')) return [`- ${key}: ${before}`, `+ ${key}: ${after}`];
   return diffLines(before, after);
 }
 
-function asAdded(key: string, value: unknown): readonly string[] {
-  const [first = '', ...rest] = text(value).trimEnd().split('\n');
+function formatAddedField(key: string, value: unknown): readonly string[] {
+  const [first = '', ...rest] = formatValue(value).trimEnd().split('\n');
   return rest.length === 0 ? [`+ ${key}: ${first}`] : [`+ ${key}:`, ...[first, ...rest].map((line) => `+   ${line}`)];
 }
 
 /** Reports whether current values at `path` may be shown: server settings may, data in secrets engines may not. */
-function showsValues(path: string): boolean {
+function mayShowValues(path: string): boolean {
   return /^(sys|auth|identity)\//.test(path);
 }
 
-function text(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === 'string' ? summarisePemCertificates(value) : JSON.stringify(value);
 }
 
-function capped(lines: readonly string[]): readonly string[] {
+function truncateLines(lines: readonly string[]): readonly string[] {
   if (lines.length <= MAX_DIFF_LINES) return lines;
   return [...lines.slice(0, MAX_DIFF_LINES), `... and ${lines.length - MAX_DIFF_LINES} more lines`];
 }
@@ -157,7 +157,7 @@ function capped(lines: readonly string[]): readonly string[] {
 /**
  * Sanitises a line for the record and the terminal: removes control characters, hides secrets and limits its length.
  */
-function printable(line: string): string {
+function sanitiseLine(line: string): string {
   const clean = line.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]+/gu, ' ');
   if (mayContainSecret(clean))
     return `${clean.slice(0, 6).trimEnd()} [a line that looks like a secret is not shown]`.replace(

@@ -18,16 +18,16 @@ export function assertNoSecretsInRecordedSettings(
 ): void {
   for (const [index, { name, address }] of setting.cluster.peers.entries()) {
     const peer = `of the cluster's peer ${index + 1}`;
-    if (mayContainSecret(name)) throw refused(`the name ${peer}`);
-    if (!isAddressOrPathSafeToRecord(address)) throw refused(`the address ${peer}`);
+    if (mayContainSecret(name)) throw unrecordableValueError(`the name ${peer}`);
+    if (!isAddressOrPathSafeToRecord(address)) throw unrecordableValueError(`the address ${peer}`);
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
   const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
   if (!isAddressOrPathSafeToRecord(join(place, 'snapshot')))
-    throw refused('the path of the records or snapshots folder');
+    throw unrecordableValueError('the path of the records or snapshots folder');
 }
 
-function refused(what: string): QuorateError {
+function unrecordableValueError(what: string): QuorateError {
   return new QuorateError(
     'usage',
     `${what} cannot be written to the ceremony record: it looks like a share or a token, or is too long`,

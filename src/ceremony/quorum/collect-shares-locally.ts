@@ -1,7 +1,7 @@
 import { promptForShare, type SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { countShares } from '../roster/schema.ts';
-import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
+import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
  * Prompts local custodians for shares and checks each against the roster. Sends none to a server.
@@ -17,7 +17,7 @@ export async function collectSharesLocally(
   const holders = new Map<string, string>();
   while (holders.size < needed) {
     const given = await promptForShare(
-      createContextPromptingForShares(run, set),
+      withSharePrompts(run, set),
       {
         needed,
         given: holders.size,

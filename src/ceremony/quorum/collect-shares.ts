@@ -20,7 +20,7 @@ import {
 import { listAcceptedShares } from './started-key-operations.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
 import type { QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
-import { createContextPromptingForShares, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
+import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**
  * Collects shares until the operation has enough. Checks each against the set's roster before submitting it. After a
@@ -40,7 +40,7 @@ export async function collectShares(
   for (;;) {
     const before = await operation.status(run.signal);
     if (before.state === 'gone') throwKeyOperationNotInProgress(operation);
-    const counted = countedShares(run, operation, before);
+    const counted = listCountedShares(run, operation, before);
     if (counted === undefined) {
       await operation.cancel(before.nonce);
       continue;
@@ -51,7 +51,7 @@ export async function collectShares(
     if (before.state === 'complete') return { kind: 'complete', made: {}, givers: present };
     const { progress, required } = before;
     const given = await promptForShare(
-      createContextPromptingForShares(run, set),
+      withSharePrompts(run, set),
       {
         needed: required,
         given: progress,
@@ -113,7 +113,7 @@ export async function collectShares(
  * match the number of accepted shares or, after a lost response, of offered shares.
  * @returns undefined if the progress and the record cannot be reconciled.
  */
-function countedShares(
+function listCountedShares(
   { events }: CeremonyContext,
   { knowsShares, peer }: QuorumOperation,
   { nonce, progress }: ShareSubmissionProgress,

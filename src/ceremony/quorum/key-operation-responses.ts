@@ -49,13 +49,13 @@ export function parseKeyOperationStatus(reply: VaultResponse): KeyOperationStatu
   const it = getResponseData(reply);
   return {
     started: it['started'] === true,
-    nonce: text(it['nonce']),
-    shares: whole(it['n']),
-    threshold: whole(it['t']),
-    progress: whole(it['progress']),
+    nonce: toText(it['nonce']),
+    shares: toInteger(it['n']),
+    threshold: toInteger(it['t']),
+    progress: toInteger(it['progress']),
     // A verification requires the new threshold.
-    required: whole(it['required'] ?? it['t']),
-    verificationNonce: text(it['verification_nonce']),
+    required: toInteger(it['required'] ?? it['t']),
+    verificationNonce: toText(it['verification_nonce']),
   };
 }
 
@@ -113,7 +113,7 @@ export function parseShareResponse(peer: string, reply: VaultResponse): ShareSub
     const it = getResponseData(reply);
     return it['complete'] === true
       ? { kind: 'complete', made: parseOperationResult(it) }
-      : { kind: 'counted', progress: whole(it['progress']) };
+      : { kind: 'counted', progress: toInteger(it['progress']) };
   }
   if (status === 403) throw toResponseError(peer, 'the share submission', reply);
   const sealFailure = findAutoUnsealError(peer, reply);
@@ -134,13 +134,13 @@ export function parseShareResponse(peer: string, reply: VaultResponse): ShareSub
 }
 
 function parseOperationResult(it: Readonly<Record<string, unknown>>): QuorumOperationResult {
-  const encoded = text(it['encoded_token']) || text(it['encoded_root_token']);
+  const encoded = toText(it['encoded_token']) || toText(it['encoded_root_token']);
   if (encoded !== '') return { encoded };
   return {
     issued: {
-      shares: texts(it['keys_base64']),
-      fingerprints: texts(it['pgp_fingerprints']).map((one) => one.toLowerCase()),
-      verificationNonce: text(it['verification_nonce']),
+      shares: toTextList(it['keys_base64']),
+      fingerprints: toTextList(it['pgp_fingerprints']).map((one) => one.toLowerCase()),
+      verificationNonce: toText(it['verification_nonce']),
     },
   };
 }
@@ -153,14 +153,14 @@ function hasErrorText(reply: VaultResponse, parts: readonly string[]): boolean {
   return reply.errors.some((line) => parts.some((part) => line.toLowerCase().includes(part)));
 }
 
-function whole(value: unknown): number {
+function toInteger(value: unknown): number {
   return typeof value === 'number' && Number.isInteger(value) ? value : 0;
 }
 
-function text(value: unknown): string {
+function toText(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 
-function texts(value: unknown): readonly string[] {
-  return Array.isArray(value) ? value.map(text) : [];
+function toTextList(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.map(toText) : [];
 }

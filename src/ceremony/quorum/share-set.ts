@@ -23,7 +23,7 @@ export function hasOnlyOneKeyShare({ roster }: ShareSet, required: number): bool
 }
 
 /** Returns a context whose prompts ask for the shares of this set. */
-export function createContextPromptingForShares(
+export function withSharePrompts(
   run: CeremonyContext,
   { name, isNew, roster }: ShareSet,
 ): CeremonyContext {

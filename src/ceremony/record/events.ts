@@ -12,7 +12,7 @@ const containsNoSecret = v.check((text: string) => !mayContainSecret(text), 'mus
 const oneLine = v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, 'must not contain control characters');
 
 /** An address, API path or file path. It is rejected only if it contains a complete share or token. */
-const place = v.pipe(
+const addressOrPath = v.pipe(
   v.string(),
   v.minLength(1),
   v.maxLength(4096),
@@ -20,7 +20,7 @@ const place = v.pipe(
   v.check((text) => !pathContainsSecret(text), 'must not contain a share or a token'),
 );
 /** Reports whether the record's schema accepts `text` as an address or a path. */
-export const isAddressOrPathSafeToRecord = (text: string): boolean => v.is(place, text);
+export const isAddressOrPathSafeToRecord = (text: string): boolean => v.is(addressOrPath, text);
 /** A name or an identifier. */
 const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
 export const MAX_FREE_TEXT_LENGTH = 400;
@@ -33,9 +33,9 @@ const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/));
 /** An HMAC in the format of audit devices (`sys/audit-hash`). */
 const hmac = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 const salt = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
-const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 /** A timestamp in the exact format of `Date.toISOString`. */
-const utc = v.pipe(
+const utcTimestamp = v.pipe(
   v.string(),
   v.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/),
   v.check((text) => !Number.isNaN(Date.parse(text)), 'invalid timestamp'),
@@ -54,7 +54,7 @@ const facts = v.record(v.pipe(v.string(), v.regex(/^[a-z][a-z0-9 _-]{0,60}$/i), 
 const step = v.optional(line);
 const operation = v.picklist(['rotation', 'drill', 'root-token']);
 /** The quorate version that wrote the record. `build` is `source` if it ran from the source tree. */
-const program = v.strictObject({ version: line, build: v.union([digest, v.literal('source')]) });
+const quorateVersion = v.strictObject({ version: line, build: v.union([digest, v.literal('source')]) });
 
 const EVENTS = {
   'ceremony.opened': v.strictObject({
@@ -63,14 +63,14 @@ const EVENTS = {
     title: line,
     cluster: line,
     namespace: v.optional(line),
-    shares: v.optional(whole),
-    threshold: v.optional(whole),
+    shares: v.optional(nonNegativeInteger),
+    threshold: v.optional(nonNegativeInteger),
     script: digest,
-    scriptFile: v.optional(place),
-    quorate: program,
+    scriptFile: v.optional(addressOrPath),
+    quorate: quorateVersion,
     place: v.optional(freeText),
   }),
-  'ceremony.resumed': v.strictObject({ from: digest, quorate: program }),
+  'ceremony.resumed': v.strictObject({ from: digest, quorate: quorateVersion }),
   'participant': v.strictObject({
     step,
     role: v.picklist(['administrator', 'custodian', 'witness', 'scribe', 'auditor']),
@@ -91,7 +91,7 @@ const EVENTS = {
   'peer': v.strictObject({
     step,
     peer: line,
-    address: place,
+    address: addressOrPath,
     certificate: v.optional(digest),
     flavour: line,
     version: line,
@@ -99,13 +99,13 @@ const EVENTS = {
     state: v.picklist(['uninitialised', 'sealed', 'standby', 'active', 'unreachable']),
     skew: v.optional(v.pipe(v.number(), v.integer())),
     clusterId: v.optional(line),
-    shares: v.optional(whole),
-    threshold: v.optional(whole),
+    shares: v.optional(nonNegativeInteger),
+    threshold: v.optional(nonNegativeInteger),
   }),
   'step.started': v.strictObject({ step: line, id: line, title: line, who: line }),
   'step.skipped': v.strictObject({ step: line, id: line, title: line, reason: freeText }),
   'step.done': v.strictObject({ step: line, id: line }),
-  'request': v.strictObject({ step, peer: line, request: place, expected: facts, actual: facts }),
+  'request': v.strictObject({ step, peer: line, request: addressOrPath, expected: facts, actual: facts }),
   'people': v.strictObject({
     step,
     say: freeText,
@@ -126,7 +126,7 @@ const EVENTS = {
     x: coordinate,
     salt,
     fingerprint: digest,
-    generation: whole,
+    generation: nonNegativeInteger,
     how: freeText,
   }),
   'share.accepted': v.strictObject({
@@ -134,9 +134,9 @@ const EVENTS = {
     who: v.optional(line),
     x: coordinate,
     fingerprint: v.optional(digest),
-    generation: v.optional(whole),
+    generation: v.optional(nonNegativeInteger),
     peer: line,
-    request: place,
+    request: addressOrPath,
     expected: facts,
     actual: facts,
     nonce: v.optional(line),
@@ -144,20 +144,20 @@ const EVENTS = {
   'share.refused': v.strictObject({ step, who: v.optional(line), reason: line, peer: v.optional(line) }),
   /** A remote custodian's receipt, signed with their key and stored as a file. */
   'receipt': v.strictObject({ step, who: line, ssh, file: line, digest, answer: freeText }),
-  'roster': v.strictObject({ step, generation: whole, file: line, digest }),
-  'write': v.strictObject({ step, peer: line, request: place, fields: v.array(line), status: whole }),
+  'roster': v.strictObject({ step, generation: nonNegativeInteger, file: line, digest }),
+  'write': v.strictObject({ step, peer: line, request: addressOrPath, fields: v.array(line), status: nonNegativeInteger }),
   'login': v.strictObject({ step, method: line, mount: line, policies: v.array(line), root: v.boolean() }),
   'capability.proved': v.strictObject({
     step,
     what: freeText,
-    request: place,
+    request: addressOrPath,
     started: v.boolean(),
     cancelled: v.boolean(),
     nonce: v.optional(line),
   }),
   'token.revoked': v.strictObject({ step, accessor: line, proof: freeText }),
   'destroyed': v.strictObject({ step, what: freeText, how: freeText }),
-  'snapshot': v.strictObject({ step, file: place, digest, size: whole }),
+  'snapshot': v.strictObject({ step, file: addressOrPath, digest, size: nonNegativeInteger }),
   'exception': v.strictObject({ step, expected: freeText, happened: freeText, decision: freeText, by: line }),
   /** `asking` is set if the user cancelled at a prompt. */
   'error': v.strictObject({ step, code: line, message: freeText, asking: v.optional(v.boolean()) }),
@@ -205,7 +205,7 @@ const EVENTS = {
     missing: v.optional(v.picklist(['no audit device', 'no login', 'denied', 'no answer'])),
   }),
   /** A completed action of the plan, numbered from 1. */
-  'plan.done': v.strictObject({ step, action: whole }),
+  'plan.done': v.strictObject({ step, action: nonNegativeInteger }),
   'tickets.bound': v.strictObject({ step, meaning: v.optional(freeText) }),
   'note': v.strictObject({ step, text: freeText }),
   'ceremony.closed': v.strictObject({
@@ -225,8 +225,8 @@ export type RecordEvent = {
 export type RecordEventByName<N extends RecordEventName> = Extract<RecordEvent, { readonly event: N }>;
 
 const ENVELOPE = {
-  seq: whole,
-  time: utc,
+  seq: nonNegativeInteger,
+  time: utcTimestamp,
   prev: v.union([digest, v.literal('none')]),
   mode: v.optional(v.literal('REHEARSAL')),
 } as const;
@@ -272,16 +272,16 @@ export function findRecordedChecks(
   return filterRecordLines(lines, 'check').filter((line) => line.code === code);
 }
 
-const compiled = new Map<string, v.GenericSchema<RecordLine>>();
+const lineSchemaCache = new Map<string, v.GenericSchema<RecordLine>>();
 
 /** Returns the valibot schema of a whole line (envelope and event) for an event name. Schemas are cached. */
 export function getRecordLineSchema(name: string): v.GenericSchema<RecordLine> | undefined {
   if (!Object.hasOwn(EVENTS, name)) return undefined;
-  const known = compiled.get(name);
+  const known = lineSchemaCache.get(name);
   if (known !== undefined) return known;
   const schema = v.strictObject({ ...ENVELOPE, event: v.literal(name), ...EVENTS[name as RecordEventName].entries });
   // The compiler cannot infer that the entries belong to the event `name`.
   const typed = schema as unknown as v.GenericSchema<RecordLine>;
-  compiled.set(name, typed);
+  lineSchemaCache.set(name, typed);
   return typed;
 }

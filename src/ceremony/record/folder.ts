@@ -14,7 +14,7 @@ export const VERIFY_INSTRUCTIONS_FILE = 'CHECK.txt';
 export const SIGNATURES_FOLDER = 'signatures';
 
 /** A relative path that `sha256sum -c` and a shell accept unchanged: no `..`, and no leading dash or dot. */
-const SAFE = /^[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*(?:\/[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*)*$/u;
+const SAFE_RELATIVE_PATH = /^[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*(?:\/[\p{L}\p{N}_][\p{L}\p{N}\p{M} ._@+-]*)*$/u;
 
 export interface RecordLocation {
   readonly folder: string;
@@ -34,7 +34,7 @@ export async function locateRecord(path: string): Promise<RecordLocation> {
 }
 
 export function isSafeRelativePath(name: string): boolean {
-  return SAFE.test(name);
+  return SAFE_RELATIVE_PATH.test(name);
 }
 
 /**

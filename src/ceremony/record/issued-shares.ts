@@ -10,13 +10,13 @@ export interface IssuedShareSet {
 }
 
 /** Code of the check that records which share set is valid after a rotation. */
-export const VALID_SHARES_CHECK_CODE = 'live-set';
+export const VALID_SHARE_SET_CHECK = 'live-set';
 
 /** Lists the share sets in the order in which they were issued. */
 export function listIssuedShareSets(lines: readonly RecordLine[]): readonly IssuedShareSet[] {
-  const folders = [...new Set(filterRecordLines(lines, 'share.issued').map(folderOf))];
+  const folders = [...new Set(filterRecordLines(lines, 'share.issued').map(getShareFolder))];
   const last = lines.findLastIndex(({ event }) => event === 'share.issued');
-  const live = findRecordedChecks(lines.slice(last), VALID_SHARES_CHECK_CODE).findLast(({ ok }) => ok)?.facts?.['set'];
+  const live = findRecordedChecks(lines.slice(last), VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok)?.facts?.['set'];
   const complete = lines.at(-1)?.event === 'ceremony.closed';
   const newest = live === 'old' ? 'void' : live === 'new' || complete ? 'valid' : 'pending';
   return folders.map((folder, index) => ({ folder, state: index < folders.length - 1 ? 'void' : newest }));
@@ -29,13 +29,13 @@ export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly 
 }
 
 /** Returns the folder of the share set that an event belongs to: the last set issued before line `seq`. */
-export function findSharesLastIssuedBeforeEvent(lines: readonly RecordLine[], seq: number): string | undefined {
+export function findShareFolderForLine(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)
-    .map(folderOf)
+    .map(getShareFolder)
     .at(-1);
 }
 
-function folderOf({ file }: RecordLineByEventName<'share.issued'>): string {
+function getShareFolder({ file }: RecordLineByEventName<'share.issued'>): string {
   return posix.dirname(file);
 }

@@ -5,9 +5,9 @@ import type { RecordEvent, RecordLine } from './events.ts';
  * ceremony started by such a release can be resumed. The record file itself is never rewritten.
  */
 
-type Typed = RecordEvent & { readonly event: Exclude<RecordEvent['event'], 'note'> };
+type NonNoteEvent = RecordEvent & { readonly event: Exclude<RecordEvent['event'], 'note'> };
 
-const NOTES: readonly (readonly [RegExp, (groups: Readonly<Record<string, string>>) => Typed])[] = [
+const LEGACY_NOTE_PATTERNS: readonly (readonly [RegExp, (groups: Readonly<Record<string, string>>) => NonNoteEvent])[] = [
   [/^this ceremony has the ceremony lock on /, () => ({ event: 'lock', state: 'taken' })],
   [/^the ceremony lock is free$/, () => ({ event: 'lock', state: 'released' })],
   [/^the ceremony lock was not held by this ceremony any more$/, () => ({ event: 'lock', state: 'lost' })],
@@ -75,7 +75,7 @@ export function upgradeLegacyLine(line: RecordLine): RecordLine {
     return { ...line, purpose: 'snapshot' };
   }
   if (line.event !== 'note') return line;
-  for (const [pattern, make] of NOTES) {
+  for (const [pattern, make] of LEGACY_NOTE_PATTERNS) {
     const match = pattern.exec(line.text);
     if (match === null) continue;
     const { text: _, ...envelope } = line;

@@ -23,7 +23,7 @@ export function validateRecordLine(value: unknown): CheckedLine {
   const schema = typeof name === 'string' ? getRecordLineSchema(name) : undefined;
   if (schema === undefined) return { ok: false, faults: ['event: unknown event type'] };
   const result = v.safeParse(schema, value);
-  return result.success ? { ok: true, line: result.output } : { ok: false, faults: result.issues.map(describe) };
+  return result.success ? { ok: true, line: result.output } : { ok: false, faults: result.issues.map(formatIssue) };
 }
 
 /**
@@ -34,12 +34,12 @@ export function canonicalJson(value: object): string {
   return serialise(value) ?? '';
 }
 
-function describe(issue: v.BaseIssue<unknown>): string {
-  return `${place(issue)}: ${reason(issue)}`;
+function formatIssue(issue: v.BaseIssue<unknown>): string {
+  return `${formatIssuePath(issue)}: ${describeIssueType(issue)}`;
 }
 
 /** Formats a field's path, masking keys that could be a misplaced secret. */
-function place(issue: v.BaseIssue<unknown>): string {
+function formatIssuePath(issue: v.BaseIssue<unknown>): string {
   const path = (issue.path ?? []).map(({ key }) => {
     const name = String(key);
     return /^[a-z0-9][a-z0-9 _.-]{0,40}$/i.test(name) && !mayContainSecret(name) ? name : '(a field)';
@@ -48,7 +48,7 @@ function place(issue: v.BaseIssue<unknown>): string {
 }
 
 /** Describes an issue without using valibot's messages, which quote the received value. */
-function reason(issue: v.BaseIssue<unknown>): string {
+function describeIssueType(issue: v.BaseIssue<unknown>): string {
   switch (issue.type) {
     case 'strict_object':
       if (issue.expected === 'never') return 'is not in the schema';

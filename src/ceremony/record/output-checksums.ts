@@ -78,12 +78,12 @@ async function writeOnce(path: string, text: string, title?: string): Promise<vo
   }
 }
 
-type Sums =
+type ParsedChecksums =
   | { readonly ok: true; readonly sums: ReadonlyMap<string, string> }
   | { readonly ok: false; readonly line: number; readonly message: string };
 
 /** Parses a SHA256SUMS file into `sha256:` digests by file name. */
-export function parseChecksums(text: string): Sums {
+export function parseChecksums(text: string): ParsedChecksums {
   const sums = new Map<string, string>();
   const lines = text.split('\n');
   if (lines.pop() !== '')
@@ -100,7 +100,7 @@ export function parseChecksums(text: string): Sums {
   return { ok: true, sums };
 }
 
-const RECEIPTS = `
+const RECEIPT_INSTRUCTIONS = `
 6. Custodians who were not in the room handed over receipts. This must print Good for each, with the key that
    the record has for its file; whose key that is, you know from YOUR_SIGNERS:
 
@@ -109,7 +109,7 @@ for file in receipts/*.json; do
 done
 `;
 
-const LOGS = `
+const AUDIT_LOG_INSTRUCTIONS = `
 The servers' audit logs have this ceremony's calls, with an HMAC in place of each nonce. This prints them:
 
 grep -o 'hmac-sha256:[0-9a-f]*' record.jsonl | grep -F -f - "$YOUR_AUDIT_LOG"
@@ -186,15 +186,15 @@ for file in signatures/*.dissent.json; do
 done
 
 5. report.html only shows the record, and nobody has signed it.
-${lines.some(({ event }) => event === 'receipt') ? RECEIPTS : ''}${hasHashes(lines) ? LOGS : ''}${sharesText(lines)}`;
+${lines.some(({ event }) => event === 'receipt') ? RECEIPT_INSTRUCTIONS : ''}${hasAuditHmacs(lines) ? AUDIT_LOG_INSTRUCTIONS : ''}${renderIssuedShares(lines)}`;
 }
 
-function hasHashes(lines: readonly RecordLine[]): boolean {
+function hasAuditHmacs(lines: readonly RecordLine[]): boolean {
   return lines.some((line) => line.event === 'audit.hashes' && Object.keys(line.hashes).length > 0);
 }
 
 /** Renders the section that lists the folders of issued shares and whether each set is valid. */
-function sharesText(lines: readonly RecordLine[]): string {
+function renderIssuedShares(lines: readonly RecordLine[]): string {
   const sets = listIssuedShareSets(lines);
   if (sets.length === 0) return '';
   const words = {

@@ -3,7 +3,7 @@
  * use the two-syllable words and bytes at odd offsets the three-syllable words, so that a listener notices an omitted,
  * repeated or swapped word. The words are a shared standard: never translate or edit them.
  */
-const EVEN = `
+const EVEN_WORDS = `
   aardvark absurd accrue acme adrift adult afflict ahead aimless Algol allow alone ammo ancient apple artist assume
   Athens atlas Aztec baboon backfield backward banjo beaming bedlamp beehive beeswax befriend Belfast berserk billiard
   bison blackjack blockade blowtorch bluebird bombast bookshelf brackish breadline breakup brickyard briefcase Burbank
@@ -26,7 +26,7 @@ const EVEN = `
   .trim()
   .split(/\s+/);
 
-const ODD = `
+const ODD_WORDS = `
   adroitness adviser aftermath aggregate alkali almighty amulet amusement antenna applicant Apollo armistice article
   asteroid Atlantic atmosphere autopsy Babylon backwater barbecue belowground bifocals bodyguard bookseller borderline
   bottomless Bradbury bravado Brazilian breakaway Burlington businessman butterfat Camelot candidate cannonball
@@ -57,7 +57,7 @@ const DIGEST = /^(?:sha256:)?([0-9a-f]{64})$/;
 
 /** Encodes `bytes` as words, one per byte. */
 export function bytesToPgpWords(bytes: Uint8Array): readonly string[] {
-  return Array.from(bytes, (byte, offset) => (offset % 2 === 0 ? EVEN : ODD)[byte] ?? '');
+  return Array.from(bytes, (byte, offset) => (offset % 2 === 0 ? EVEN_WORDS : ODD_WORDS)[byte] ?? '');
 }
 
 /**

@@ -64,7 +64,7 @@ export function createInvalidRecordError(path: string, faults: readonly RecordPr
 
 /** Checks form, schema, canonical form, numbering, chain, mode and order of every line of a record's bytes. */
 export function validateRecord(bytes: Uint8Array): ParsedRecord {
-  const checker = new Checker();
+  const checker = new RecordValidator();
   let start = 0;
   for (let end = bytes.indexOf(0x0a); end !== -1; end = bytes.indexOf(0x0a, start)) {
     checker.take(bytes.subarray(start, end));
@@ -73,7 +73,7 @@ export function validateRecord(bytes: Uint8Array): ParsedRecord {
   return checker.finish(bytes, bytes.length - start);
 }
 
-class Checker {
+class RecordValidator {
   readonly #lines: RecordLine[] = [];
   readonly #faults: RecordProblem[] = [];
   readonly #notes: { line: number; message: string }[] = [];

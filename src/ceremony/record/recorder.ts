@@ -94,7 +94,7 @@ export async function reopenRecord(path: string, options: RecorderOptions = {}):
 
 const ENVELOPE = ['seq', 'time', 'prev', 'mode'] as const;
 
-interface State {
+interface RecorderState {
   readonly path: string;
   readonly mode: 'REHEARSAL' | undefined;
   readonly now: (() => Date) | undefined;
@@ -114,7 +114,7 @@ class FileRecorder implements CeremonyRecorder {
   #closed = false;
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(handle: FileHandle, state: State) {
+  constructor(handle: FileHandle, state: RecorderState) {
     this.#handle = handle;
     this.path = state.path;
     this.mode = state.mode;
@@ -169,10 +169,10 @@ class FileRecorder implements CeremonyRecorder {
   }
 
   #text(event: unknown): string {
-    if (!isRecord(event)) throw refused(['the event is not an object']);
+    if (!isRecord(event)) throw invalidEventError(['the event is not an object']);
     const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
     if (taken.length > 0)
-      throw refused(taken.map((name) => `the field ${name} is set automatically and must not be part of the event`));
+      throw invalidEventError(taken.map((name) => `the field ${name} is set automatically and must not be part of the event`));
     const value = {
       ...truncateDescriptions(event),
       seq: this.#lines.length + 1,
@@ -181,10 +181,10 @@ class FileRecorder implements CeremonyRecorder {
       mode: this.mode,
     };
     const checked = validateRecordLine(value);
-    if (!checked.ok) throw refused(checked.faults);
+    if (!checked.ok) throw invalidEventError(checked.faults);
     // A difference means that the schema skipped a key, such as `__proto__`, which would otherwise be dropped silently.
     const text = canonicalJson(value);
-    if (text !== canonicalJson(checked.line)) throw refused(['the event has a field that is not in the schema']);
+    if (text !== canonicalJson(checked.line)) throw invalidEventError(['the event has a field that is not in the schema']);
     return text;
   }
 
@@ -221,7 +221,7 @@ function truncateDescriptions(event: Readonly<Record<string, unknown>>): Record<
   );
 }
 
-function refused(faults: readonly string[]): QuorateError {
+function invalidEventError(faults: readonly string[]): QuorateError {
   return new QuorateError('record-invalid', `cannot write the event to the record: ${faults.join('; ')}`, {
     hint: 'Nothing was written. Records cannot contain shares, tokens, PINs or unknown fields.',
     faults: faults.map((message) => ({ message })),

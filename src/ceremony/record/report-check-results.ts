@@ -1,11 +1,11 @@
-import { renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrapHtmlSpan } from '../../core/html.ts';
+import { renderDefinitionList, type Html, safeHtml, renderHtmlTable, renderNoWrapHtmlSpan } from '../../core/html.ts';
 import { type RecordEventName, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, renderFieldValue } from './report-events.ts';
 
 type Checks = readonly RecordLineByEventName<'check'>[];
 
 /** Bookkeeping events that do not count as actions: a check before them can still be a closing check. */
-const WINDING_UP = new Set<RecordEventName>([
+const BOOKKEEPING_EVENTS = new Set<RecordEventName>([
   'check',
   'step.started',
   'step.done',
@@ -27,7 +27,7 @@ const WINDING_UP = new Set<RecordEventName>([
 export function groupChecksByPhase(lines: readonly RecordLine[]): Record<'opening' | 'during' | 'closing', Checks> {
   const checks = filterRecordLines(lines, 'check');
   const start = filterRecordLines(lines, 'step.started')[0]?.seq ?? Infinity;
-  const lastAction = lines.findLast(({ event }) => !WINDING_UP.has(event))?.seq ?? 0;
+  const lastAction = lines.findLast(({ event }) => !BOOKKEEPING_EVENTS.has(event))?.seq ?? 0;
   const isComplete = lines.at(-1)?.event === 'ceremony.closed';
   const isClosing = ({ seq, step }: RecordLineByEventName<'check'>): boolean =>
     isComplete && seq > lastAction && step === checks.at(-1)?.step;
@@ -41,7 +41,7 @@ export function groupChecksByPhase(lines: readonly RecordLine[]): Record<'openin
 
 export function renderChecksTable(checks: Checks): Html | undefined {
   const rows = checks.map((line) => [
-    line.ok ? markup`<span class="good">ok</span>` : markup`<span class="bad">FAIL</span>`,
+    line.ok ? safeHtml`<span class="good">ok</span>` : safeHtml`<span class="bad">FAIL</span>`,
     line.finding,
     renderNoWrapHtmlSpan(line.code),
     line.step,

@@ -1,6 +1,6 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import type { RecordEventName, RecordLine } from './events.ts';
-import { renderHtmlCode, type HtmlContent, renderDefinitionList, type Html, markup } from '../../core/html.ts';
+import { renderHtmlCode, type HtmlContent, renderDefinitionList, type Html, safeHtml } from '../../core/html.ts';
 
 const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step', 'who']);
 
@@ -63,13 +63,13 @@ export function renderEventItem(line: RecordLine): Html {
   const fields = Object.entries(line).filter(([name]) => !ENVELOPE.has(name));
   const entries = fields.flatMap(([name, value]) => fieldEntries(name, value as unknown));
   const kind = line.event === 'exception' || line.event === 'error' ? 'exception' : '';
-  return markup`<li class="${kind}">
-    <strong>${title(line)}</strong>
+  return safeHtml`<li class="${kind}">
+    <strong>${formatEventTitle(line)}</strong>
     <span class="soft">${formatTimeOfDay(line.time)} · event ${line.seq}</span> ${renderDefinitionList(entries)}
   </li> `;
 }
 
-function title(line: RecordLine): string {
+function formatEventTitle(line: RecordLine): string {
   const who = 'who' in line ? line.who : undefined;
   if (line.event === 'share.issued' && who === ROOT_TOKEN_HOLDER_NAME) return 'Initial root token issued';
   return who === undefined ? TITLES[line.event] : `${TITLES[line.event]}: ${who}`;
@@ -79,11 +79,11 @@ function fieldEntries(name: string, value: unknown): readonly (readonly [string,
   if (name === 'fields' && typeof value === 'object' && value !== null && !Array.isArray(value)) {
     return Object.entries(value).map(([field, said]) => [field, String(said)] as const);
   }
-  return [[label(name), renderFieldValue(value)]];
+  return [[formatFieldLabel(name), renderFieldValue(value)]];
 }
 
-/** Converts `clusterId` to `cluster id`. */
-function label(name: string): string {
+/** Converts `requireClusterId` to `cluster id`. */
+function formatFieldLabel(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }
 
@@ -95,13 +95,13 @@ export function renderFieldValue(value: unknown): HtmlContent {
     return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? renderHtmlCode(value) : value;
   if (Array.isArray(value)) return value.length === 0 ? 'none' : value.map(String).join(', ');
   if (typeof value === 'object' && value !== null) {
-    const members = Object.entries(value).map(([name, member]) => `${label(name)} ${plain(member)}`);
+    const members = Object.entries(value).map(([name, member]) => `${formatFieldLabel(name)} ${formatPlainValue(member)}`);
     return members.length === 0 ? 'nothing' : members.join(', ');
   }
-  return plain(value);
+  return formatPlainValue(value);
 }
 
-function plain(value: unknown): string {
+function formatPlainValue(value: unknown): string {
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
   if (value === null) return 'none';
   return typeof value === 'string' ? value : JSON.stringify(value);

@@ -23,7 +23,7 @@ const PURPOSES = new Map([
 ]);
 
 /** Error codes that mean the participants stopped the ceremony. All others are failures. */
-const STOPS = new Set(['cancelled', 'ceremony-interrupted', 'deadline-passed']);
+const STOPPED_ERROR_CODES = new Set(['cancelled', 'ceremony-interrupted', 'deadline-passed']);
 
 const MONTHS = 'January February March April May June July August September October November December'.split(' ');
 
@@ -60,14 +60,14 @@ function describePeople(lines: readonly RecordLine[]): string {
   const others = withRole('custodian').filter((name) => !givers.includes(name) && !receivers.includes(name));
   const administrators = withRole('administrator');
   const clauses = [
-    administrators.length === 0 ? 'The record does not name who ran it' : `It was run by ${list(administrators)}`,
-    ...clause(givers, (names) => `${names} gave ${accepted.length === 1 ? 'a share' : 'shares'}`),
-    ...clause(
+    administrators.length === 0 ? 'The record does not name who ran it' : `It was run by ${joinNames(administrators)}`,
+    ...formatClause(givers, (names) => `${names} gave ${accepted.length === 1 ? 'a share' : 'shares'}`),
+    ...formatClause(
       receivers,
       (names) => `${receivers.length === 1 ? 'a new share was' : 'new shares were'} issued to ${names}`,
     ),
-    ...clause(others, (names, is) => `${names} ${is} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`),
-    ...clause(
+    ...formatClause(others, (names, is) => `${names} ${is} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`),
+    ...formatClause(
       withRole('witness'),
       (names, is) => `${names} ${is} listed as ${is === 'is' ? 'a witness' : 'witnesses'}`,
     ),
@@ -90,7 +90,7 @@ function describeResult(lines: readonly RecordLine[]): string {
     const listed = `${formatCount(exceptions, 'exception', 'exceptions')} listed below`;
     result = `It was completed${interruptions} ${exceptions === 0 ? 'without exceptions' : `with ${listed}`}`;
   } else if (last?.event === 'error') {
-    result = `It ${STOPS.has(last.code) ? 'was stopped' : 'failed'} ${position} (${last.code}) and is not complete`;
+    result = `It ${STOPPED_ERROR_CODES.has(last.code) ? 'was stopped' : 'failed'} ${position} (${last.code}) and is not complete`;
   } else {
     result = `It is not complete: the record ends ${position}, so it was interrupted or is still running`;
   }
@@ -104,10 +104,10 @@ function describeNewShares(lines: readonly RecordLine[]): string {
   return `; the new shares are ${state === 'valid' ? 'valid' : 'invalid and cannot be used'}`;
 }
 
-function clause(names: readonly string[], write: (names: string, verb: 'is' | 'are') => string): string[] {
-  return names.length === 0 ? [] : [write(list(names), names.length === 1 ? 'is' : 'are')];
+function formatClause(names: readonly string[], write: (names: string, verb: 'is' | 'are') => string): string[] {
+  return names.length === 0 ? [] : [write(joinNames(names), names.length === 1 ? 'is' : 'are')];
 }
 
-function list(names: readonly string[]): string {
+function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
 }

@@ -1,12 +1,12 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findSharesLastIssuedBeforeEvent } from './issued-shares.ts';
+import { listIssuedShareSets, findShareFolderForLine } from './issued-shares.ts';
 import {
   renderHtmlCode,
   renderDefinitionList,
   type Html,
-  markup,
+  safeHtml,
   renderHtmlTable,
   renderNoWrapHtmlSpan,
 } from '../../core/html.ts';
@@ -14,7 +14,7 @@ import { digestToPgpWords } from './pgp-word-list.ts';
 
 export function renderParticipantsTable(lines: readonly RecordLine[]): Html | undefined {
   const named = filterRecordLines(lines, 'participant');
-  const rows = named.map((line) => [markup`<strong>${line.name}</strong>`, line.role, line.affiliation]);
+  const rows = named.map((line) => [safeHtml`<strong>${line.name}</strong>`, line.role, line.affiliation]);
   const keys = named.map(({ pgp, ssh }) =>
     renderDefinitionList([
       ['OpenPGP key', renderHtmlCode(pgp)],
@@ -29,7 +29,7 @@ export function renderServersTable(lines: readonly RecordLine[]): Html | undefin
   const peers = filterRecordLines(lines, 'peer');
   if (peers.length === 0) return undefined;
   const rows = peers.map((line) => [
-    markup`<strong>${line.peer}</strong>`,
+    safeHtml`<strong>${line.peer}</strong>`,
     line.state,
     renderNoWrapHtmlSpan(`${line.flavour} ${line.version}`),
     line.seal,
@@ -56,22 +56,22 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const unproved = issued.filter((line) => line.who !== undefined && !proved.some(({ who }) => who === line.who));
   const rows = [
     ...proved.map((line) => {
-      const folder = findSharesLastIssuedBeforeEvent(lines, line.seq) ?? '';
-      const invalid = isVoid.has(folder) ? markup`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
-      const name = markup`<strong>${line.who ?? 'not named'}</strong>`;
+      const folder = findShareFolderForLine(lines, line.seq) ?? '';
+      const invalid = isVoid.has(folder) ? safeHtml`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
+      const name = safeHtml`<strong>${line.who ?? 'not named'}</strong>`;
       return [
         name,
         renderHtmlCode(line.x),
         line.generation,
-        markup`${invalid}${line.how}`,
+        safeHtml`${invalid}${line.how}`,
         renderNoWrapHtmlSpan(formatDateTime(line.time)),
       ];
     }),
     ...unproved.map((line) => [
-      markup`<strong>${line.who}</strong>`,
+      safeHtml`<strong>${line.who}</strong>`,
       'unknown',
       '',
-      markup`<span class="bad">decryption not verified</span>`,
+      safeHtml`<span class="bad">decryption not verified</span>`,
     ]),
   ];
   const details = [
@@ -91,13 +91,13 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
 }
 
 /** Renders the destroyed material and the revoked tokens, with the evidence. */
-export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Html | undefined {
+export function renderSecretDisposalTable(lines: readonly RecordLine[]): Html | undefined {
   const rows = filterRecordLines(lines, 'destroyed', 'token.revoked').map((line) =>
     line.event === 'destroyed'
       ? [renderNoWrapHtmlSpan(formatDateTime(line.time)), line.what, line.how]
       : [
           renderNoWrapHtmlSpan(formatDateTime(line.time)),
-          markup`token with accessor ${renderHtmlCode(line.accessor)}`,
+          safeHtml`token with accessor ${renderHtmlCode(line.accessor)}`,
           `revoked: ${line.proof}`,
         ],
   );
@@ -111,11 +111,11 @@ export function renderCeremonyResult(lines: readonly RecordLine[]): Html | undef
   const outputs = Object.entries(closed.outputs).map(
     ([name, value]) => [name, renderDigestWithPgpWords(value)] as const,
   );
-  return markup`${renderDefinitionList([
+  return safeHtml`${renderDefinitionList([
     ['result', closed.result],
     ['UTC', formatDateTime(closed.time)],
     ['next ceremony', closed.next],
-  ])}${outputs.length === 0 ? markup`<p>No outputs.</p>` : markup`<h3>Outputs and their SHA-256</h3> <div class="outputs">${renderDefinitionList(outputs)}</div>`}`;
+  ])}${outputs.length === 0 ? safeHtml`<p>No outputs.</p>` : safeHtml`<h3>Outputs and their SHA-256</h3> <div class="outputs">${renderDefinitionList(outputs)}</div>`}`;
 }
 
 /** Returns `3 of 5`, or undefined if the record has no number of shares. */
@@ -127,5 +127,5 @@ export function formatThreshold(size: Pick<RecordLineByEventName<'peer'>, 'share
 export function renderDigestWithPgpWords(value: string | undefined): Html | undefined {
   return value === undefined
     ? undefined
-    : markup`${renderHtmlCode(value)}<br /><span class="soft">${digestToPgpWords(value).join(' ')}</span>`;
+    : safeHtml`${renderHtmlCode(value)}<br /><span class="soft">${digestToPgpWords(value).join(' ')}</span>`;
 }

@@ -8,14 +8,14 @@ import {
   renderHtmlCode,
   renderDefinitionList,
   type Html,
-  markup,
+  safeHtml,
   renderHtmlPage,
   renderHtmlSection,
   renderHtmlTable,
 } from '../../core/html.ts';
 import {
   renderCeremonyResult,
-  renderDestroyedAndRevokedTable,
+  renderSecretDisposalTable,
   renderDigestWithPgpWords,
   renderServersTable,
   renderParticipantsTable,
@@ -25,7 +25,7 @@ import {
 import { digestToPgpWords } from './pgp-word-list.ts';
 
 /** Events that have a dedicated table. All others are shown in full, in chronological order. */
-const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'ceremony.closed']);
+const EVENTS_WITH_TABLES = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'ceremony.closed']);
 
 /**
  * Renders a record as a self-contained, deterministic HTML page without scripts or external resources. `lines` must be
@@ -37,34 +37,34 @@ export function renderCeremonyReport(lines: readonly RecordLine[]): string {
   const rehearsal = opened.mode === 'REHEARSAL';
   const title = `${rehearsal ? 'REHEARSAL: ' : ''}${opened.title}`;
   const banner = rehearsal
-    ? markup`<p class="rehearsal">
+    ? safeHtml`<p class="rehearsal">
         <strong>REHEARSAL</strong>Throwaway cluster and made-up keys: this proves nothing about a real one.
       </p> `
     : undefined;
   const checks = groupChecksByPhase(lines);
-  const body = markup`${banner}
+  const body = safeHtml`${banner}
     <p class="soft">Record of a key ceremony</p>
     <h1>${opened.title}</h1>
-    <div class="summary">${summariseCeremony(lines).map((sentence) => markup`<p>${sentence}</p> `)}</div>
-    ${header(lines)} ${renderHtmlSection('Exceptions', exceptions(lines))} ${renderHtmlSection('Participants', renderParticipantsTable(lines))}
+    <div class="summary">${summariseCeremony(lines).map((sentence) => safeHtml`<p>${sentence}</p> `)}</div>
+    ${renderHeader(lines)} ${renderHtmlSection('Exceptions', renderExceptions(lines))} ${renderHtmlSection('Participants', renderParticipantsTable(lines))}
     ${renderHtmlSection('Opening checks', renderChecksTable(checks.opening))}
-    ${renderHtmlSection('What happened', steps(lines))}
+    ${renderHtmlSection('What happened', renderSteps(lines))}
     ${renderHtmlSection('Checks during the ceremony', renderChecksTable(checks.during))}
     ${renderHtmlSection('Servers', renderServersTable(lines))} ${renderHtmlSection('Shares', renderSharesTable(lines))}
-    ${renderHtmlSection('Destruction and revocation', renderDestroyedAndRevokedTable(lines))}
+    ${renderHtmlSection('Destruction and revocation', renderSecretDisposalTable(lines))}
     ${renderHtmlSection('Closing checks', renderChecksTable(checks.closing))} ${renderHtmlSection('Result and outputs', renderCeremonyResult(lines))}
-    ${renderHtmlSection('Record hash (head)', head(lines))}
-    <div class="signatures">${banner}${renderHtmlSection('Signatures', signatures(lines))}</div> `;
+    ${renderHtmlSection('Record hash (head)', renderFinalHash(lines))}
+    <div class="signatures">${banner}${renderHtmlSection('Signatures', renderSignatureForm(lines))}</div> `;
   return renderHtmlPage(title, body);
 }
 
-function header(lines: readonly RecordLine[]): Html {
+function renderHeader(lines: readonly RecordLine[]): Html {
   const opened = getCeremonyOpenedEvent(lines);
   const [closed] = filterRecordLines(lines, 'ceremony.closed');
   const result =
     closed === undefined
-      ? markup`<span class="bad">NOT CLOSED: this ceremony was interrupted or is still running</span>`
-      : markup`<span class="good">${closed.result}</span>`;
+      ? safeHtml`<span class="bad">NOT CLOSED: this ceremony was interrupted or is still running</span>`
+      : safeHtml`<span class="good">${closed.result}</span>`;
   return renderDefinitionList([
     ['result', result],
     ['id', renderHtmlCode(opened.id)],
@@ -78,17 +78,17 @@ function header(lines: readonly RecordLine[]): Html {
     ['ended (UTC)', closed && formatDateTime(closed.time)],
     ['script file', opened.scriptFile],
     ['script', renderDigestWithPgpWords(opened.script)],
-    ['quorate', markup`${opened.quorate.version}, build ${renderHtmlCode(opened.quorate.build)}`],
+    ['quorate', safeHtml`${opened.quorate.version}, build ${renderHtmlCode(opened.quorate.build)}`],
   ]);
 }
 
-function exceptions(lines: readonly RecordLine[]): Html {
+function renderExceptions(lines: readonly RecordLine[]): Html {
   const found = filterRecordLines(lines, 'exception', 'error');
   const accepted = filterRecordLines(lines, 'check').filter((check) => !check.ok);
-  if (found.length + accepted.length === 0) return markup`<p class="good">None was recorded.</p> `;
-  return markup`${accepted.map(
+  if (found.length + accepted.length === 0) return safeHtml`<p class="good">None was recorded.</p> `;
+  return safeHtml`${accepted.map(
     (check) =>
-      markup`<div class="exception">
+      safeHtml`<div class="exception">
         <strong>Check ${check.code} failed: ${check.finding}</strong> ${renderDefinitionList([
           ['UTC', formatDateTime(check.time)],
           ['accepted', check.accepted ?? 'no'],
@@ -96,13 +96,13 @@ function exceptions(lines: readonly RecordLine[]): Html {
       </div> `,
   )}${found.map((line) =>
     line.event === 'error'
-      ? markup`<div class="exception">
+      ? safeHtml`<div class="exception">
           <strong>Error ${line.code}: ${line.message}</strong> ${renderDefinitionList([
             ['UTC', formatDateTime(line.time)],
             ['step', line.step],
           ])}
         </div> `
-      : markup`<div class="exception">
+      : safeHtml`<div class="exception">
           <strong>${line.happened}</strong> ${renderDefinitionList([
             ['UTC', formatDateTime(line.time)],
             ['step', line.step ?? 'before or between the steps'],
@@ -115,15 +115,15 @@ function exceptions(lines: readonly RecordLine[]): Html {
   )}`;
 }
 
-function steps(lines: readonly RecordLine[]): Html | undefined {
-  const told = lines.filter((line) => !TABLED.has(line.event));
+function renderSteps(lines: readonly RecordLine[]): Html | undefined {
+  const told = lines.filter((line) => !EVENTS_WITH_TABLES.has(line.event));
   if (told.length === 0) return undefined;
   const parts: Html[] = [];
   let items: Html[] = [];
   const flush = (): void => {
     if (items.length > 0)
       parts.push(
-        markup`<ul class="events">
+        safeHtml`<ul class="events">
           ${items}
         </ul> `,
       );
@@ -133,7 +133,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
   for (const line of told) {
     if (line.time.slice(0, 10) !== day) {
       day = line.time.slice(0, 10);
-      items.push(markup`<li><strong>${day}</strong></li> `);
+      items.push(safeHtml`<li><strong>${day}</strong></li> `);
     }
     switch (line.event) {
       case 'step.started': {
@@ -148,7 +148,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
         const end = next?.event === 'step.done' ? next : undefined;
         const times = `${formatTimeOfDay(line.time)} to ${end === undefined ? 'NOT FINISHED' : formatTimeOfDay(end.time)}`;
         parts.push(
-          markup`<h3>${line.step}. ${line.title}</h3>
+          safeHtml`<h3>${line.step}. ${line.title}</h3>
             <p class="soft">${line.who} · ${times} · ${line.id}</p> `,
         );
         break;
@@ -158,7 +158,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
       case 'step.skipped':
         flush();
         parts.push(
-          markup`<h3>${line.step}. ${line.title}</h3>
+          safeHtml`<h3>${line.step}. ${line.title}</h3>
             <p>Skipped at ${formatTimeOfDay(line.time)}: ${line.reason} <span class="soft">${line.id}</span></p> `,
         );
         break;
@@ -167,29 +167,29 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
     }
   }
   flush();
-  return markup`${parts}`;
+  return safeHtml`${parts}`;
 }
 
-function head(lines: readonly RecordLine[]): Html {
+function renderFinalHash(lines: readonly RecordLine[]): Html {
   const value = sha256(canonicalJson(lines.at(-1) ?? {}));
-  return markup`<p>
+  return safeHtml`<p>
       This hash covers every event above. One person reads the words aloud, another compares them with their own copy.
     </p>
     <div class="head">
       ${renderHtmlCode(value)}
       <ol class="words">
-        ${digestToPgpWords(value).map((word) => markup`<li>${word}</li> `)}
+        ${digestToPgpWords(value).map((word) => safeHtml`<li>${word}</li> `)}
       </ol>
     </div> `;
 }
 
-function signatures(lines: readonly RecordLine[]): Html {
+function renderSignatureForm(lines: readonly RecordLine[]): Html {
   const rows = listParticipants(lines).map(({ name, roles }) => [
-    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignatureFileBaseName(name)}.sig</span>`,
-    markup`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
+    safeHtml`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignatureFileBaseName(name)}.sig</span>`,
+    safeHtml`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
     '\u00a0',
   ]);
-  return markup`<p>I was present. The script was followed, except as noted above. This is a true record.</p>
+  return safeHtml`<p>I was present. The script was followed, except as noted above. This is a true record.</p>
     <p class="soft">
       On paper here, and with an SSH key over record.jsonl: <code>quorate ceremony sign</code>, or CHECK.txt without
       quorate.

@@ -15,17 +15,17 @@ import { readValidRecord } from './read.ts';
 /** SSH signature namespace for a whole record.jsonl. */
 export const RECORD_SSH_SIGNATURE_NAMESPACE = 'quorate-record';
 /** SSH signature namespace for a statement of dissent, so that its signature can never pass as a record's signature. */
-export const DISAGREEMENT_SSH_SIGNATURE_NAMESPACE = 'quorate-dissent';
+export const RECORD_DISSENT_SSH_NAMESPACE = 'quorate-dissent';
 
-const STATEMENT = 'I took part in this ceremony and do not agree with its record.';
+const DISSENT_STATEMENT = 'I took part in this ceremony and do not agree with its record.';
 
-const dissent = v.strictObject({
-  statement: v.literal(STATEMENT),
+const dissentSchema = v.strictObject({
+  statement: v.literal(DISSENT_STATEMENT),
   name: v.pipe(v.string(), v.maxLength(400)),
   head: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
   reason: v.pipe(v.string(), v.maxLength(400), v.regex(/^[^\p{Cc}\p{Cs}]+$/u)),
 });
-type Dissent = v.InferOutput<typeof dissent>;
+type Dissent = v.InferOutput<typeof dissentSchema>;
 
 interface SignOptions {
   readonly place: RecordLocation;
@@ -92,8 +92,8 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
   }
   const file = `${SIGNATURES_FOLDER}/${base}.dissent.json`;
   await assertFileAbsent(join(place.folder, file));
-  const bytes = dissentBytes({ statement: STATEMENT, name: person.name, head: record.head, reason: disagree });
-  const signature = await sshKeygen.sign({ key, namespace: DISAGREEMENT_SSH_SIGNATURE_NAMESPACE, bytes, signal });
+  const bytes = encodeDissent({ statement: DISSENT_STATEMENT, name: person.name, head: record.head, reason: disagree });
+  const signature = await sshKeygen.sign({ key, namespace: RECORD_DISSENT_SSH_NAMESPACE, bytes, signal });
   await writeNewFile(join(place.folder, file), bytes);
   await writeNewFile(join(place.folder, `${SIGNATURES_FOLDER}/${base}.dissent.sig`), signature);
   const earlier = `${SIGNATURES_FOLDER}/${base}.sig`;
@@ -106,18 +106,18 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
 }
 
 /** Parses a statement of dissent; returns undefined if it is invalid. */
-export function parseParticipantDisagreement(bytes: Uint8Array): Dissent | undefined {
+export function parseRecordDissent(bytes: Uint8Array): Dissent | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-    const result = v.safeParse(dissent, JSON.parse(text));
+    const result = v.safeParse(dissentSchema, JSON.parse(text));
     return result.success && `${canonicalJson(result.output)}\n` === text ? result.output : undefined;
   } catch {
     return undefined;
   }
 }
 
-function dissentBytes(statement: Dissent): Uint8Array {
-  if (!v.is(dissent, statement) || mayContainSecret(statement.reason)) {
+function encodeDissent(statement: Dissent): Uint8Array {
+  if (!v.is(dissentSchema, statement) || mayContainSecret(statement.reason)) {
     throw new QuorateError('usage', 'the reason must be one line of at most 400 characters, without a share or token');
   }
   return new TextEncoder().encode(`${canonicalJson(statement)}\n`);

@@ -7,9 +7,9 @@ import { createRecordFinding, type RecordVerificationFinding } from './verificat
 import { type Participant, type ParticipantRole, toSignatureFileBaseName } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
 import {
-  DISAGREEMENT_SSH_SIGNATURE_NAMESPACE,
+  RECORD_DISSENT_SSH_NAMESPACE,
   RECORD_SSH_SIGNATURE_NAMESPACE,
-  parseParticipantDisagreement,
+  parseRecordDissent,
 } from './signatures.ts';
 
 export interface ParticipantSignatureResult {
@@ -41,8 +41,8 @@ interface SignatureVerdict {
   readonly reason?: string;
 }
 
-const SIGNATURE = '.sig';
-const DISSENT = '.dissent';
+const SIGNATURE_SUFFIX = '.sig';
+const DISSENT_SUFFIX = '.dissent';
 
 /**
  * Verifies every signature in the folder. Each must belong to a participant, verify with a key that the allowed signers
@@ -63,27 +63,27 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
     add('unchecked', 'not verified: pass a file of trusted SSH keys with --allowed-signers');
   }
   for (const name of names) {
-    if (name.endsWith(`${DISSENT}.json`)) {
+    if (name.endsWith(`${DISSENT_SUFFIX}.json`)) {
       // Otherwise a dissent whose signature is missing or was removed would go unnoticed.
       const signature = name.replace(/json$/, 'sig');
-      if (!names.includes(signature)) add('error', `${printable(name)} has no signature`);
+      if (!names.includes(signature)) add('error', `${maskControlCharacters(name)} has no signature`);
       continue;
     }
-    if (!name.endsWith(SIGNATURE)) {
-      add('note', `${printable(name)} is not a signature file`);
+    if (!name.endsWith(SIGNATURE_SUFFIX)) {
+      add('note', `${maskControlCharacters(name)} is not a signature file`);
       continue;
     }
-    const stem = name.slice(0, -SIGNATURE.length);
-    const dissents = stem.endsWith(DISSENT);
-    const owner = dissents ? stem.slice(0, -DISSENT.length) : stem;
+    const stem = name.slice(0, -SIGNATURE_SUFFIX.length);
+    const dissents = stem.endsWith(DISSENT_SUFFIX);
+    const owner = dissents ? stem.slice(0, -DISSENT_SUFFIX.length) : stem;
     const holders = request.people.filter((person) => toSignatureFileBaseName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
-      add('error', `${printable(name)} does not match exactly one participant of the record`);
+      add('error', `${maskControlCharacters(name)} does not match exactly one participant of the record`);
       continue;
     }
     const judged = await verifySignatureFile(request, person, stem, dissents);
-    add(outcomeOf(judged), `${person.name}: ${judged.text}`);
+    add(verdictToSeverity(judged), `${person.name}: ${judged.text}`);
     const before = results.get(person.name);
     // A dissent overrides the same participant's signature, and an invalid signature does not hide a valid one.
     if (before === undefined || judged.signature === 'disagrees' || before.signature === 'invalid') {
@@ -104,7 +104,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   return { findings, signers: request.people.flatMap(({ name }) => results.get(name) ?? []) };
 }
 
-function outcomeOf({ signature }: SignatureVerdict): RecordVerificationFinding['severity'] {
+function verdictToSeverity({ signature }: SignatureVerdict): RecordVerificationFinding['severity'] {
   if (signature === 'signed') return 'ok';
   return signature === 'unchecked' ? 'unchecked' : 'error';
 }
@@ -116,15 +116,15 @@ async function verifySignatureFile(
   dissents: boolean,
 ): Promise<SignatureVerdict> {
   if (allowedSigners === undefined)
-    return { signature: 'unchecked', text: `${stem}${SIGNATURE} exists, but was not checked` };
-  const signature = join(folder, `${stem}${SIGNATURE}`);
+    return { signature: 'unchecked', text: `${stem}${SIGNATURE_SUFFIX} exists, but was not checked` };
+  const signature = join(folder, `${stem}${SIGNATURE_SUFFIX}`);
   const bytes = dissents ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
   if (bytes === undefined)
     return {
       signature: 'invalid',
       text: "the participant's statement of dissent (.dissent.json) is missing, although its signature exists",
     };
-  const namespace = dissents ? DISAGREEMENT_SSH_SIGNATURE_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
+  const namespace = dissents ? RECORD_DISSENT_SSH_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
   for (const identity of new Set([person.name, toSignatureFileBaseName(person.name)])) {
@@ -145,7 +145,7 @@ async function verifySignatureFile(
       };
     }
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
-    const statement = parseParticipantDisagreement(bytes);
+    const statement = parseRecordDissent(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
       return { signature: 'invalid', key, text: "the participant's signed dissent does not match this record" };
     }
@@ -158,7 +158,7 @@ async function verifySignatureFile(
       ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
       : theirs
         ? "it was made with this participant's key, but over content that differs from this record"
-        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignatureFileBaseName(person.name)}, or the signature is for another record`;
+        : `the signing key is allowed for ${maskControlCharacters(principals.join(', '))}, not for ${toSignatureFileBaseName(person.name)}, or the signature is for another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 
@@ -170,6 +170,6 @@ function signingTime({ lines }: ParsedRecord): Date | undefined {
   return last === undefined ? undefined : new Date(last.time);
 }
 
-function printable(text: string): string {
+function maskControlCharacters(text: string): string {
   return text.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
 }

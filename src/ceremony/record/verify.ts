@@ -80,9 +80,9 @@ export async function verifyRecordFolder(options: RecordVerificationOptions): Pr
   const record = await readRecord(place.record);
   const people = listParticipants(record.lines);
   const findings = [
-    ...recordFindings(record),
-    ...headFindings(record, options.head),
-    ...(await outputFindings(place, record)),
+    ...checkRecordIntegrity(record),
+    ...checkFinalHash(record, options.head),
+    ...(await checkOutputs(place, record)),
   ];
   const signatures = await verifyRecordSignatures({
     folder: join(place.folder, SIGNATURES_FOLDER),
@@ -93,7 +93,7 @@ export async function verifyRecordFolder(options: RecordVerificationOptions): Pr
     sshKeygen: options.sshKeygen,
     signal: options.signal,
   });
-  findings.push(...signatures.findings, ...roleFindings(options, people, signatures.signers));
+  findings.push(...signatures.findings, ...checkRequiredRoles(options, people, signatures.signers));
   return {
     ok: findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
     rehearsal: record.lines.some(({ mode }) => mode === 'REHEARSAL'),
@@ -113,7 +113,7 @@ function ceremonyName({ lines }: ParsedRecord): CeremonyName | undefined {
   return { id, title, cluster, opened: time, ended: lines.at(-1)?.time ?? time };
 }
 
-function recordFindings(record: ParsedRecord): RecordVerificationFinding[] {
+function checkRecordIntegrity(record: ParsedRecord): RecordVerificationFinding[] {
   const findings: RecordVerificationFinding[] = record.faults.map(({ line, message }) =>
     createRecordFinding('record', 'error', message, line),
   );
@@ -135,7 +135,7 @@ function recordFindings(record: ParsedRecord): RecordVerificationFinding[] {
   return findings;
 }
 
-function headFindings(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
+function checkFinalHash(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
   if (head === undefined) return [];
   return matchesDigestAsHexOrWords(head, record.head)
     ? [createRecordFinding('head', 'ok', "the record's final hash matches the value of --head")]
@@ -148,7 +148,7 @@ function headFindings(record: ParsedRecord, head: string | undefined): RecordVer
       ];
 }
 
-async function outputFindings(place: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
+async function checkOutputs(place: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
   const findings: RecordVerificationFinding[] = [];
   const fail = (text: string, line?: number): void => {
     findings.push(createRecordFinding('outputs', 'error', text, line));
@@ -156,7 +156,7 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
   const note = (text: string): void => {
     findings.push(createRecordFinding('outputs', 'note', text));
   };
-  const text = await readIfThere(join(place.folder, CHECKSUMS_FILE));
+  const text = await tryReadText(join(place.folder, CHECKSUMS_FILE));
   if (text === undefined) fail(`${CHECKSUMS_FILE} is missing or unreadable`);
   const parsed = parseChecksums(text ?? '');
   if (!parsed.ok) fail(`${CHECKSUMS_FILE}: ${parsed.message}`, parsed.line);
@@ -165,7 +165,7 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
   const last = record.lines.at(-1);
   const outputs = last?.event === 'ceremony.closed' ? last.outputs : {};
   for (const [name, digest] of [...sums, ...Object.entries(outputs)]) {
-    const found = await digestIfThere(place.folder, name);
+    const found = await tryHashFile(place.folder, name);
     if (found === undefined) fail(`${name} is missing, or is not a regular file`);
     else if (found !== digest) fail(`${name} has changed since the ceremony closed`);
   }
@@ -175,11 +175,11 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
   const derived = [RECORD_FILE, REPORT_FILE, VERIFY_INSTRUCTIONS_FILE];
   const present = await listRecordFiles(place.folder);
   for (const name of present) {
-    if (!sums.has(name) && !Object.hasOwn(outputs, name)) note(`${printable(name)} is not an output of the ceremony`);
+    if (!sums.has(name) && !Object.hasOwn(outputs, name)) note(`${sanitiseFileName(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
   const differs = async (name: string, make: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
-    present.includes(name) && (await readIfThere(join(place.folder, name))) !== make(record.lines);
+    present.includes(name) && (await tryReadText(join(place.folder, name))) !== make(record.lines);
   if (record.faults.length === 0) {
     if (await differs(REPORT_FILE, renderCeremonyReport)) {
       note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
@@ -202,7 +202,7 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
   return findings;
 }
 
-function roleFindings(
+function checkRequiredRoles(
   { require = [], allowedSigners }: RecordVerificationOptions,
   people: readonly Participant[],
   signers: readonly ParticipantSignatureResult[],
@@ -236,19 +236,19 @@ async function assertOutsideRecord(folder: string, keys: string): Promise<void> 
   }
 }
 
-async function readIfThere(path: string): Promise<string | undefined> {
-  return await readTextFile(path, 64 << 20).catch(ignoreFile);
+async function tryReadText(path: string): Promise<string | undefined> {
+  return await readTextFile(path, 64 << 20).catch(ignoreUnreadableFile);
 }
 
-async function digestIfThere(folder: string, name: string): Promise<string | undefined> {
-  return await hashRecordFile(folder, name).catch(ignoreFile);
+async function tryHashFile(folder: string, name: string): Promise<string | undefined> {
+  return await hashRecordFile(folder, name).catch(ignoreUnreadableFile);
 }
 
-function ignoreFile(error: unknown): undefined {
+function ignoreUnreadableFile(error: unknown): undefined {
   if (isQuorateError(error, 'file-missing') || isQuorateError(error, 'file-invalid')) return undefined;
   throw error;
 }
 
-function printable(name: string): string {
+function sanitiseFileName(name: string): string {
   return toSignatureFileBaseName(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
 }

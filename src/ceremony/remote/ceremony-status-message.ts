@@ -31,15 +31,15 @@ const statusSchema = v.strictObject({
 
 export type CeremonyStatusMessage = v.InferOutput<typeof statusSchema>;
 
-const KIND = 'quorate-status';
+const MESSAGE_KIND = 'quorate-status';
 
 export function renderCeremonyStatusMessage(status: CeremonyStatusMessage): string {
-  return encodePasteableMessage(KIND, canonicalJson(status));
+  return encodePasteableMessage(MESSAGE_KIND, canonicalJson(status));
 }
 
 /** Returns undefined unless the line is a status message with a valid signature. */
 export function parseCeremonyStatusMessage(line: string): CeremonyStatusMessage | undefined {
-  const parsed = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
+  const parsed = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line));
   const checked = v.safeParse(statusSchema, parsed);
   return checked.success && hasValidCeremonySessionSignature('status', parsed as CeremonyStatusMessage)
     ? checked.output

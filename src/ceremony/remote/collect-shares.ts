@@ -84,7 +84,7 @@ export async function collectRemoteShares(
 ): Promise<RemoteCollectionResult> {
   const signers = gathering.signers ?? listReceiptSigners(gathering.set);
   const invitation = await createCeremonyInvitation(run, remote, gathering, signers);
-  const receipts: Receipts = {
+  const receipts: ReceiptCollection = {
     held: await loadEarlierReceipts(run, invitation),
     refused: [],
     turns: new ShareSubmissionQueue(
@@ -101,7 +101,7 @@ export async function collectRemoteShares(
 }
 
 /** The receipts of one invitation so far. */
-interface Receipts {
+interface ReceiptCollection {
   readonly held: CustodianReceiptBody[];
   readonly refused: CeremonyInvitationProgress['refused'];
   readonly turns: ShareSubmissionQueue;
@@ -109,7 +109,7 @@ interface Receipts {
 
 function describeProgress(
   state: CeremonyInvitationProgress['state'],
-  { held, refused, turns }: Receipts,
+  { held, refused, turns }: ReceiptCollection,
 ): CeremonyInvitationProgress {
   const received = held.map(({ custodian }) => custodian);
   return { state, received, turns: turns.granted, refused: refused.slice(-MAX_REPORTED_REFUSALS) };
@@ -120,7 +120,7 @@ async function collectReceipts(
   remote: RemoteCustodians,
   invitation: CeremonyInvitation,
   gathering: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
-  receipts: Receipts,
+  receipts: ReceiptCollection,
 ): Promise<RemoteCollectionResult> {
   const { held, turns } = receipts;
   let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
@@ -212,7 +212,7 @@ async function processReceipt(
   remote: RemoteCustodians,
   invitation: CeremonyInvitation,
   { signers, admit }: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
-  { held, refused }: Receipts,
+  { held, refused }: ReceiptCollection,
   text: string,
 ): Promise<void> {
   let who: string | undefined;

@@ -14,7 +14,7 @@ import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import {
   type SentCeremonyInvitation,
   listSentCeremonyInvitations,
-  INVITATION_SENT_RECORD_CODE,
+  INVITATION_CHECK_CODE,
 } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
@@ -37,7 +37,7 @@ export function countRejectedShareSets(run: CeremonyContext): number {
   return filterRecordLines(run.events, 'share.refused').filter(({ reason }) => reason === 'shares-wrong').length;
 }
 
-function currentStep(run: CeremonyContext): RecordLineByEventName<'step.started'> {
+function getCurrentStep(run: CeremonyContext): RecordLineByEventName<'step.started'> {
   const started = filterRecordLines(run.events, 'step.started').at(-1);
   if (started === undefined) throw new QuorateError('bug', 'a ceremony invitation was created before the first step');
   return started;
@@ -48,7 +48,7 @@ function currentStep(run: CeremonyContext): RecordLineByEventName<'step.started'
  * it. Meant for nonces that the ceremony generates. Undefined if there is none, or shares were issued since.
  */
 export function findResumableOperationNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
-  const { id } = currentStep(run);
+  const { id } = getCurrentStep(run);
   const { namespace = '' } = run.cluster;
   const before = listSentCeremonyInvitations(run.events).filter((one) => one.namespace === namespace);
   const last = before.findLast((one) => one.give === give && one.step === id);
@@ -81,7 +81,7 @@ export async function createCeremonyInvitation(
   if (without.length > 0)
     run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their signed receipts cannot be verified.`);
   const { id: ceremony } = getCeremonyOpenedEvent(run.events);
-  const started = currentStep(run);
+  const started = getCurrentStep(run);
   const surveys = await fetchClusterStatus(run);
   const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
   await provideTickets(run, remote, task, surveys);
@@ -107,7 +107,7 @@ export async function createCeremonyInvitation(
   const { give, nonce } = task;
   await run.record({
     event: 'check',
-    code: INVITATION_SENT_RECORD_CODE,
+    code: INVITATION_CHECK_CODE,
     ok: true,
     finding: `custodians were invited to take part from their own machines (${give})`,
     facts: {

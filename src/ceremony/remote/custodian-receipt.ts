@@ -30,7 +30,7 @@ const freeText = v.pipe(
 const base64 = v.pipe(v.string(), v.base64(), v.maxLength(64 << 10));
 
 /** One server's response to the share. */
-const said = v.strictObject({
+const peerResponseSchema = v.strictObject({
   peer: v.pipe(v.string(), v.minLength(1), v.maxLength(200)),
   request: freeText,
   /**
@@ -44,7 +44,7 @@ const said = v.strictObject({
   why: v.optional(freeText),
 });
 
-const body = v.strictObject({
+const receiptBodySchema = v.strictObject({
   receipt: v.literal(1),
   ceremony: v.pipe(v.string(), v.maxLength(100)),
   script: digest,
@@ -58,7 +58,7 @@ const body = v.strictObject({
   /** The share's fingerprint from the roster or, with `proof`, newly computed. */
   fingerprint: digest,
   time: v.pipe(v.string(), v.isoTimestamp()),
-  said: v.pipe(v.array(said), v.minLength(1)),
+  said: v.pipe(v.array(peerResponseSchema), v.minLength(1)),
   /** From the response to a rotation's last share: the new shares, as OpenPGP messages to the new custodians. */
   issued: v.optional(
     v.strictObject({
@@ -74,8 +74,8 @@ const body = v.strictObject({
   piece: v.optional(v.strictObject({ enc: base64, ciphertext: base64 })),
 });
 
-export type CustodianReceiptBody = v.InferOutput<typeof body>;
-export type PeerResponseToSubmittedShare = v.InferOutput<typeof said>;
+export type CustodianReceiptBody = v.InferOutput<typeof receiptBodySchema>;
+export type PeerResponseToSubmittedShare = v.InferOutput<typeof peerResponseSchema>;
 
 /** A parsed receipt whose signature is not yet verified. */
 export interface CustodianReceipt {
@@ -86,22 +86,22 @@ export interface CustodianReceipt {
   readonly signature: Uint8Array;
 }
 
-const KIND = 'quorate-receipt';
-const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SIGNATURE-----\n$/;
+const MESSAGE_KIND = 'quorate-receipt';
+const SSH_SIGNATURE_PATTERN = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SIGNATURE-----\n$/;
 
 /**
  * Returns the bytes that a custodian signs.
  * @throws QuorateError `bug` if the body does not match the schema.
  */
 export function serialiseCustodianReceiptBody(one: CustodianReceiptBody): Uint8Array {
-  if (!v.is(body, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
+  if (!v.is(receiptBodySchema, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
 
 /** Encodes a receipt as one line. */
 export function renderCustodianReceipt({ bytes, signature }: Pick<CustodianReceipt, 'bytes' | 'signature'>): string {
   const decode = (some: Uint8Array): string => new TextDecoder().decode(some);
-  return encodePasteableMessage(KIND, JSON.stringify([decode(bytes), decode(signature)]));
+  return encodePasteableMessage(MESSAGE_KIND, JSON.stringify([decode(bytes), decode(signature)]));
 }
 
 /**
@@ -109,10 +109,10 @@ export function renderCustodianReceipt({ bytes, signature }: Pick<CustodianRecei
  * @throws QuorateError `receipt-invalid`, without quoting the line, which could be a share.
  */
 export function parseCustodianReceipt(line: string): CustodianReceipt {
-  const parts = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
+  const parts = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line));
   const [text, signature] = Array.isArray(parts) ? (parts as unknown[]) : [];
-  if (typeof text === 'string' && typeof signature === 'string' && ARMOUR.test(signature)) {
-    const checked = v.safeParse(body, parseJsonOrUndefined(text));
+  if (typeof text === 'string' && typeof signature === 'string' && SSH_SIGNATURE_PATTERN.test(signature)) {
+    const checked = v.safeParse(receiptBodySchema, parseJsonOrUndefined(text));
     if (checked.success && `${canonicalJson(checked.output)}\n` === text) {
       const encode = (some: string): Uint8Array => new TextEncoder().encode(some);
       return { body: checked.output, bytes: encode(text), signature: encode(signature) };

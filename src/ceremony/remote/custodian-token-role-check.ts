@@ -1,4 +1,4 @@
-import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
+import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
@@ -62,7 +62,7 @@ export async function findCustodianTokenRoleProblem(
 function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
   return Object.entries(wanted).flatMap(([key, value]) => {
     // An empty list is read back as null.
-    const isSame = writtenFieldMatchesVault(key, value, { ...found, [key]: found[key] ?? [] });
+    const isSame = fieldMatchesReadBack(key, value, { ...found, [key]: found[key] ?? [] });
     return isSame ? [] : [key];
   });
 }

@@ -4,7 +4,7 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
-import { writePlannedVaultChangeRecord } from '../../vault/setup/planned-change-records.ts';
+import { writeSetupAnnouncement } from '../../vault/setup/planned-change-records.ts';
 import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { getRequestedKeyOperationKind } from './custodian-task.ts';
@@ -19,7 +19,7 @@ import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts'
  * 2.0 and later for the first two. Tickets are issued in the namespace in which operators log in.
  */
 
-interface TicketTerms {
+interface TicketOptions {
   readonly ceremony: string;
   readonly holder: string;
   /** The networks from which the ticket may be used. */
@@ -50,7 +50,7 @@ export interface CustodianTokenIssuer {
 export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
   session,
   async announce(paths) {
-    await writePlannedVaultChangeRecord(dirname(folder), session, {
+    await writeSetupAnnouncement(dirname(folder), session, {
       command: 'quorate ceremony',
       paths: [...paths],
     }).catch(rethrowUnexpected);
@@ -230,7 +230,7 @@ export async function writeCustodianTokenPolicy(
  */
 export async function issueWrappedCustodianToken(
   login: CustodianTokenIssuer,
-  terms: TicketTerms,
+  terms: TicketOptions,
 ): Promise<WrappedCustodianToken> {
   const { session } = login;
   const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;

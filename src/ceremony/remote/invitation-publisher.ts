@@ -15,8 +15,8 @@ import { writeExchangeFolderFile } from './shared-message-folder.ts';
 import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './ceremony-status-message.ts';
 
 /** A running `join` polls the mailbox every second. */
-const MIN_FAREWELL_WAIT_MS = 2500;
-const MAX_FAREWELL_WAIT_MS = 10_000;
+const MIN_END_ACK_WAIT_MS = 2500;
+const MAX_END_ACK_WAIT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
 
 interface BroadcastOptions extends Pick<CeremonyContext, 'cluster' | 'login'> {
@@ -100,10 +100,10 @@ export class CeremonyInvitationPublisher {
     const key = this.#invitation?.session?.key;
     if (key === undefined || !this.isInMailbox) return;
     const start = Date.now();
-    const limit = state === 'complete' ? MAX_FAREWELL_WAIT_MS : MIN_FAREWELL_WAIT_MS;
+    const limit = state === 'complete' ? MAX_END_ACK_WAIT_MS : MIN_END_ACK_WAIT_MS;
     const haveAllLeft = (): boolean =>
       [...this.#participants].every((name) => this.#farewells.has(buildCeremonyEndAcknowledgement(key, name)));
-    while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_FAREWELL_WAIT_MS : limit)) {
+    while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_END_ACK_WAIT_MS : limit)) {
       await sleep(POLL_INTERVAL_MS);
       await this.#poll();
     }

@@ -52,7 +52,7 @@ const invitation = v.strictObject({
 
 export type CeremonyInvitation = v.InferOutput<typeof invitation>;
 
-const KIND = 'quorate-invitation';
+const MESSAGE_KIND = 'quorate-invitation';
 /** 96 bits: too many to brute-force, and few enough to read over the telephone. */
 const VERIFICATION_WORD_COUNT = 12;
 
@@ -71,7 +71,7 @@ export function normaliseCeremonyInvitation(one: CeremonyInvitation): CeremonyIn
  * @throws QuorateError `bug` if it does not match the schema.
  */
 export function renderCeremonyInvitation(one: CeremonyInvitation): string {
-  return encodePasteableMessage(KIND, canonicalJson(normaliseCeremonyInvitation(one)));
+  return encodePasteableMessage(MESSAGE_KIND, canonicalJson(normaliseCeremonyInvitation(one)));
 }
 
 /**
@@ -79,7 +79,7 @@ export function renderCeremonyInvitation(one: CeremonyInvitation): string {
  * @throws QuorateError `invitation-invalid`, without quoting the line, which could be a share.
  */
 export function parseCeremonyInvitation(line: string): CeremonyInvitation {
-  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(KIND, line)));
+  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line)));
   if (checked.success) {
     const { session } = checked.output;
     if (session === undefined || hasValidCeremonySessionSignature('invitation', { ...checked.output, session }))
@@ -99,7 +99,7 @@ export function hashCeremonyInvitation(one: CeremonyInvitation): string {
 }
 
 /** Returns a digest of the fields that all invitations of one session share: the ceremony, script and signing key. */
-export function hashFieldsSharedAcrossInvitations(one: CeremonyInvitation): string {
+export function computeSessionDigest(one: CeremonyInvitation): string {
   if (one.session === undefined) return hashCeremonyInvitation(one);
   const { ceremony, administrator = '', rehearsal, session } = one;
   return sha256(
@@ -116,7 +116,7 @@ export function hashFieldsSharedAcrossInvitations(one: CeremonyInvitation): stri
 
 /** Returns the words that the administrator and the custodian compare by telephone, once per session. */
 export function deriveVerificationWords(one: CeremonyInvitation): readonly string[] {
-  return digestToPgpWords(hashFieldsSharedAcrossInvitations(one)).slice(0, VERIFICATION_WORD_COUNT);
+  return digestToPgpWords(computeSessionDigest(one)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
 /** Reports whether the typed text is the verification words, ignoring case and separators. */

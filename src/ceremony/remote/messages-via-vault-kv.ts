@@ -71,12 +71,12 @@ export class CeremonyKvMailbox {
   async #readLines(entry: string): Promise<readonly string[] | undefined> {
     const reply = await this.#request('GET', this.#path('data', entry));
     if (reply?.status !== 200) return undefined;
-    return strings((reply.body as { data?: { data?: { lines?: unknown } } } | null)?.data?.data?.lines);
+    return filterStrings((reply.body as { data?: { data?: { lines?: unknown } } } | null)?.data?.data?.lines);
   }
 
   async #listSubmitted(): Promise<readonly string[]> {
     const reply = await this.#request('LIST', this.#path('metadata', 'receipts/'));
-    const names = strings((reply?.body as { data?: { keys?: unknown } } | null | undefined)?.data?.keys);
+    const names = filterStrings((reply?.body as { data?: { keys?: unknown } } | null | undefined)?.data?.keys);
     return names.filter((name) => /^[0-9a-f]{32}$/.test(name)).map((name) => `receipts/${name}`);
   }
 
@@ -118,6 +118,6 @@ export const buildCeremonyEndAcknowledgement = (sessionKey: string, custodian: s
 
 export const isCeremonyEndAcknowledgement = (line: string): boolean => line.startsWith('quorate-farewell:');
 
-function strings(value: unknown): readonly string[] {
+function filterStrings(value: unknown): readonly string[] {
   return Array.isArray(value) ? value.filter((item): item is string => typeof item === 'string') : [];
 }

@@ -20,8 +20,8 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
-const SSH_KEYS_FINDING_CODE = 'ssh-keys';
-export const CUSTODIAN_TOKENS_FINDING_CODE = 'tickets';
+const SSH_KEYS_CHECK_CODE = 'ssh-keys';
+export const TICKETS_CHECK_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
   "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The custodian roster must list each key's fingerprint, under pgp.";
@@ -49,7 +49,7 @@ export async function checkRemoteCustodianPrerequisites(
   const needs = kind.remoteNeeds(script, surveys.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
   if (needs === undefined) return [];
   const custodians = listCeremonyScriptCustodians(script);
-  const signing = findings.some(({ code }) => code === SSH_KEYS_FINDING_CODE)
+  const signing = findings.some(({ code }) => code === SSH_KEYS_CHECK_CODE)
     ? []
     : [
         ...(needs.usesRoster ? checkHolders(run, findings) : []),
@@ -58,7 +58,7 @@ export async function checkRemoteCustodianPrerequisites(
   if (run.cluster.namespace !== undefined) {
     const problem =
       "a namespace accepts shares only with a Vault token, and quorate issues custodians' tokens automatically only for ceremonies of the whole cluster";
-    return [...signing, failedCheck(CUSTODIAN_TOKENS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
+    return [...signing, failedCheck(TICKETS_CHECK_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
   const active = surveys.find(({ state }) => state === 'active')?.peer;
@@ -67,7 +67,7 @@ export async function checkRemoteCustodianPrerequisites(
     return [
       ...signing,
       preflightNotice(
-        CUSTODIAN_TOKENS_FINDING_CODE,
+        TICKETS_CHECK_CODE,
         'Tickets (Vault tokens for custodians) were not checked: that needs an active node and working credentials.',
       ),
     ];
@@ -85,7 +85,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
     run.roster === undefined
       ? [
           failedCheck(
-            SSH_KEYS_FINDING_CODE,
+            SSH_KEYS_CHECK_CODE,
             "custodians' signed receipts cannot be verified without a custodian roster",
             fix,
           ),
@@ -107,7 +107,7 @@ async function checkTickets(
   try {
     if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
       return passedCheck(
-        CUSTODIAN_TOKENS_FINDING_CODE,
+        TICKETS_CHECK_CODE,
         'custodians need no token: the server accepts their shares without one',
       );
     }
@@ -135,20 +135,20 @@ async function checkTickets(
   const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
   if (problems.length === 0)
     return passedCheck(
-      CUSTODIAN_TOKENS_FINDING_CODE,
+      TICKETS_CHECK_CODE,
       `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`,
     );
   return failedCheck(
-    CUSTODIAN_TOKENS_FINDING_CODE,
+    TICKETS_CHECK_CODE,
     problems.map(({ problem }) => problem).join('; '),
     problems.map(({ fix }) => fix).join(' '),
   );
 }
 
 const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
-  code === CUSTODIAN_TOKENS_FINDING_CODE && severity === 'error';
+  code === TICKETS_CHECK_CODE && severity === 'error';
 
-const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
+const describeTicketProblem = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
   `Tickets (Vault tokens for submitting shares) cannot be issued automatically to remote custodians: ${finding}.`,
   fix,
 ];
@@ -161,7 +161,7 @@ export function convertCustodianTokenFailuresToWarnings(
     'Not checked whether the custodians have their own credentials, or will be issued Vault tokens (tickets) manually.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
-      ? [...explain(one), unchecked].map((line) => preflightNotice(CUSTODIAN_TOKENS_FINDING_CODE, line))
+      ? [...describeTicketProblem(one), unchecked].map((line) => preflightNotice(TICKETS_CHECK_CODE, line))
       : [one],
   );
 }
@@ -174,8 +174,8 @@ export async function confirmProceedWithoutCustodianTokens(
 ): Promise<readonly PreflightFinding[]> {
   const problem = findings.find(isTicketProblem);
   if (problem === undefined) return findings;
-  for (const line of explain(problem)) people.say(line);
+  for (const line of describeTicketProblem(problem)) people.say(line);
   if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
   const confirmed = `the administrator confirmed that custodians have their own credentials or get Vault tokens (tickets) by hand (${problem.message})`;
-  return findings.map((one) => (one === problem ? passedCheck(CUSTODIAN_TOKENS_FINDING_CODE, confirmed) : one));
+  return findings.map((one) => (one === problem ? passedCheck(TICKETS_CHECK_CODE, confirmed) : one));
 }

@@ -1,7 +1,7 @@
 import type { RecordLine } from '../record/events.ts';
 
 /** The code of the `check` event that records a sent invitation. */
-export const INVITATION_SENT_RECORD_CODE = 'invitation';
+export const INVITATION_CHECK_CODE = 'invitation';
 
 /** An invitation that this ceremony has sent, in this session or an earlier one. */
 export interface SentCeremonyInvitation {
@@ -18,7 +18,7 @@ export interface SentCeremonyInvitation {
 
 export function listSentCeremonyInvitations(events: readonly RecordLine[]): readonly SentCeremonyInvitation[] {
   return events.flatMap((one, index) => {
-    if (one.event !== 'check' || one.code !== INVITATION_SENT_RECORD_CODE || one.facts === undefined) return [];
+    if (one.event !== 'check' || one.code !== INVITATION_CHECK_CODE || one.facts === undefined) return [];
     const [digest, give, step, nonce, namespace] = ['digest', 'give', 'step', 'nonce', 'namespace'].map((name) =>
       String(one.facts?.[name] ?? ''),
     ) as [string, string, string, string, string];

@@ -7,19 +7,19 @@ import type { CeremonyInvitation } from './invitation.ts';
  * Turns only order the custodians and are not a security control, so requests are unsigned.
  */
 
-const PREFIX = 'quorate-ready:';
+const TURN_REQUEST_PREFIX = 'quorate-ready:';
 /** The file name suffix of a turn request in a shared folder. */
-export const SHARE_QUEUE_REQUEST_FILE_SUFFIX = '.ready';
+export const TURN_REQUEST_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
 /** A custodian who gets no turn for this long sends the share anyway: the channel may have failed. */
 export const MAX_SHARE_QUEUE_WAIT_MS = 30_000;
 
 export function buildRequestToJoinShareQueue({ session }: CeremonyInvitation, custodian: string): string {
-  return `${PREFIX}${sha256(`${session?.signature ?? ''} ${custodian}`).slice(-32)}`;
+  return `${TURN_REQUEST_PREFIX}${sha256(`${session?.signature ?? ''} ${custodian}`).slice(-32)}`;
 }
 
-export const isRequestToJoinShareQueue = (line: string): boolean => line.startsWith(PREFIX);
+export const isRequestToJoinShareQueue = (line: string): boolean => line.startsWith(TURN_REQUEST_PREFIX);
 
 export class ShareSubmissionQueue {
   readonly #custodians: ReadonlyMap<string, string>;

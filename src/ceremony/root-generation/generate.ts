@@ -27,9 +27,9 @@ import {
   getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
   recordFinalGenerateRootShare,
-  recordNoRootTokenLeft,
+  recordNoLostRootToken,
 } from './root-token-inventory.ts';
-import { isUnauthenticatedCeremony } from './unauthenticated-endpoints.ts';
+import { isRunningWithoutToken } from './unauthenticated-endpoints.ts';
 
 /** A cluster whose leader changes more often than this is too unstable for a ceremony. */
 const MAX_RESTARTS = 5;
@@ -64,7 +64,7 @@ async function announceAndCollect(
   nonce: string,
   options: SharePromptOptions,
 ): ReturnType<typeof collect> {
-  if (!isUnauthenticatedCeremony(run)) await storeNonceInCeremonyLock(run, leadership, nonce);
+  if (!isRunningWithoutToken(run)) await storeNonceInCeremonyLock(run, leadership, nonce);
   run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
   return collect(run, leadership, nonce, options);
 }
@@ -80,15 +80,15 @@ async function tryOnce(
   const otp = generateOtp(left.otpLength);
   let nonce: string | undefined;
   try {
-    const attempt = await startRootGeneration(run, session, otp).catch(restartable);
+    const attempt = await startRootGeneration(run, session, otp).catch(toRestartOrThrow);
     if ('why' in attempt) return attempt;
     nonce = attempt.nonce;
-    const result = await announceAndCollect(run, leadership, nonce, options).catch(restartable);
+    const result = await announceAndCollect(run, leadership, nonce, options).catch(toRestartOrThrow);
     if ('why' in result) {
       await cleanUpAttempt(run, leadership, nonce, false);
       return result;
     }
-    return await receive(run, leadership, result.encoded, otp);
+    return await decodeAndVerifyToken(run, leadership, result.encoded, otp);
   } catch (error) {
     if (nonce !== undefined) await cleanUpAttempt(run, leadership, nonce, true);
     throw error;
@@ -145,7 +145,7 @@ async function collect(
 }
 
 /** Decodes the token, verifies that it has the root policy, and records its accessor. */
-async function receive(
+async function decodeAndVerifyToken(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   encoded: string,
@@ -156,7 +156,7 @@ async function receive(
   try {
     token = decodeRootToken(encoded, otp, flavour);
   } catch (error) {
-    return restartable(error);
+    return toRestartOrThrow(error);
   }
   const session = leadership.peer.session(token);
   token.wipe();
@@ -187,14 +187,14 @@ async function cleanUpAttempt(
   try {
     const cancelled = await cancelRootGeneration(leadership.session, nonce);
     // A peer that is no longer the leader forwards the request, so its own attempt may remain.
-    const own = await leadership.check(run).then(() => true, isPassing);
+    const own = await leadership.check(run).then(() => true, falseOnQuorateError);
     if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
     // An attempt that was still in progress generated no token. If root tokens were counted, their list is better
     // evidence.
     const uncounted =
       mayHaveUnrevokedRootToken(run) &&
-      (getPreexistingRootTokenAccessors(run) === undefined || isUnauthenticatedCeremony(run));
-    if (cancelled && own && uncounted) await recordNoRootTokenLeft(run);
+      (getPreexistingRootTokenAccessors(run) === undefined || isRunningWithoutToken(run));
+    if (cancelled && own && uncounted) await recordNoLostRootToken(run);
     if (sweep) await revokeOrphanedRootTokens(run);
   } catch (error) {
     // The original error is more useful, and a resume repeats the clean-up.
@@ -204,13 +204,13 @@ async function cleanUpAttempt(
 }
 
 /** Maps a failed leadership check to false, and rethrows unexpected errors. */
-function isPassing(error: unknown): false {
+function falseOnQuorateError(error: unknown): false {
   if (!isQuorateError(error)) throw error;
   return false;
 }
 
 /** Converts an error that a new attempt on the current leader may fix into a `Restart`. Rethrows other errors. */
-function restartable(error: unknown): Restart {
+function toRestartOrThrow(error: unknown): Restart {
   if (!isQuorateError(error)) throw error;
   if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'server-response') return { why: error.message };
   throw error;

@@ -3,13 +3,13 @@ import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 
-const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
+const OTP_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
 /**
  * Root token formats: 26 characters on OpenBao 2.7.2, followed in a namespace by `.` and its ID, and 28 on Vault
  * 1.14.0. The OTP has the same length.
  */
-const SHAPES: Readonly<Record<ServerProduct | 'recovery', RegExp>> = {
+const ROOT_TOKEN_PATTERNS: Readonly<Record<ServerProduct | 'recovery', RegExp>> = {
   /** The token of a server in recovery mode. */
   recovery: /^(?:hv)?r\.[A-Za-z0-9]{24}$/,
   openbao: /^s\.[A-Za-z0-9]{24}(\.[A-Za-z0-9]{1,16})?$/,
@@ -26,7 +26,7 @@ export function generateOtp(length: number): Secret {
   }
   const bytes = new Uint8Array(length);
   try {
-    for (let index = 0; index < length; index += 1) bytes[index] = LETTERS.charCodeAt(randomInt(LETTERS.length));
+    for (let index = 0; index < length; index += 1) bytes[index] = OTP_ALPHABET.charCodeAt(randomInt(OTP_ALPHABET.length));
     return new Secret(bytes);
   } finally {
     bytes.fill(0);
@@ -38,21 +38,21 @@ export function generateOtp(length: number): Secret {
  * returns garbage for a wrong OTP (OpenBao 2.7.2). The caller wipes the token.
  * @throws QuorateError `server-response` if the result does not have this product's root token format.
  */
-export function decodeRootToken(encoded: string, otp: Secret, flavour: keyof typeof SHAPES): Secret {
+export function decodeRootToken(encoded: string, otp: Secret, flavour: keyof typeof ROOT_TOKEN_PATTERNS): Secret {
   const bytes = new Uint8Array(Buffer.from(encoded, 'base64'));
   try {
     otp.expose((pad) => {
-      if (pad.length !== bytes.length) throw notAToken();
+      if (pad.length !== bytes.length) throw undecodableTokenError();
       for (const [index, byte] of pad.entries()) bytes[index] = (bytes[index] ?? 0) ^ byte;
     });
-    if (!SHAPES[flavour].test(String.fromCharCode(...bytes))) throw notAToken();
+    if (!ROOT_TOKEN_PATTERNS[flavour].test(String.fromCharCode(...bytes))) throw undecodableTokenError();
     return new Secret(bytes);
   } finally {
     bytes.fill(0);
   }
 }
 
-function notAToken(): QuorateError {
+function undecodableTokenError(): QuorateError {
   return new QuorateError('server-response', "cannot decode a root token from the server's response", {
     hint: 'A root token was generated, but cannot be read. quorate finds it by its accessor and revokes it.',
   });

@@ -19,8 +19,8 @@ export interface RootTokenInfo {
 export const ROOT_TOKENS_CHECK_CODE = 'root-tokens';
 
 const MAX_CONCURRENT_LOOKUPS = 8;
-const BEFORE = 'root-tokens-before';
-const LOOK_UP = endpointPath('tokenLookupAccessor');
+const ROOT_TOKENS_BEFORE_CHECK = 'root-tokens-before';
+const LOOKUP_ACCESSOR_PATH = endpointPath('tokenLookupAccessor');
 
 /**
  * Lists all valid root tokens, by listing auth/token/accessors and looking up each accessor.
@@ -67,7 +67,7 @@ async function lookUp(
     // returns `bad token`, or the same `permission denied` as for a missing capability (OpenBao 2.7.2).
     if (reply.errors.some((line) => line.includes('bad token')) || (await mayLookUp(session))) return undefined;
     throw new QuorateError('denied', 'permission denied to look up tokens by accessor', {
-      hint: `Grant the token's policy create and update on ${LOOK_UP}.`,
+      hint: `Grant the token's policy create and update on ${LOOKUP_ACCESSOR_PATH}.`,
     });
   }
   // The token expired or was revoked after the listing: 400 `invalid accessor` (OpenBao and Vault).
@@ -93,8 +93,8 @@ async function lookUp(
 
 /** Reports whether the session's capabilities allow lookups by accessor. */
 async function mayLookUp(session: PeerSession): Promise<boolean> {
-  const reply = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOK_UP] });
-  const list = reply.status === 200 ? getResponseData(reply)[LOOK_UP] : undefined;
+  const reply = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOKUP_ACCESSOR_PATH] });
+  const list = reply.status === 200 ? getResponseData(reply)[LOOKUP_ACCESSOR_PATH] : undefined;
   return Array.isArray(list) && (list.includes('root') || list.includes('update'));
 }
 
@@ -105,7 +105,7 @@ export async function recordPreexistingRootTokens(
 ): Promise<void> {
   await run.record({
     event: 'check',
-    code: BEFORE,
+    code: ROOT_TOKENS_BEFORE_CHECK,
     ok: true,
     finding: `${tokens.length} root tokens before the ceremony`,
     facts: {
@@ -136,7 +136,7 @@ export async function recordRootTokenCount(
 export function getPreexistingRootTokenAccessors(
   run: Pick<CeremonyContext, 'events'>,
 ): ReadonlySet<string> | undefined {
-  const [counted] = findRecordedChecks(run.events, BEFORE);
+  const [counted] = findRecordedChecks(run.events, ROOT_TOKENS_BEFORE_CHECK);
   if (counted === undefined) return undefined;
   return new Set(
     Object.entries(counted.facts ?? {}).flatMap(([key, value]) =>
@@ -192,6 +192,6 @@ export function mayHaveUnrevokedRootToken(run: Pick<CeremonyContext, 'events'>):
   return given > settled;
 }
 
-export async function recordNoRootTokenLeft(run: CeremonyContext): Promise<void> {
+export async function recordNoLostRootToken(run: CeremonyContext): Promise<void> {
   await run.record({ event: 'last-share.void', operation: 'root-token', reason: 'no token alive' });
 }

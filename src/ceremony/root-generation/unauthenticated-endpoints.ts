@@ -15,7 +15,7 @@ const ENDPOINT = 'sys/generate-root';
  * Reports whether the latest preflight chose to run without a token. An authenticated preflight checks the lock
  * instead.
  */
-export function isUnauthenticatedCeremony({ events }: Pick<CeremonyContext, 'events'>): boolean {
+export function isRunningWithoutToken({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const chosen = findRecordedChecks(events, UNAUTHENTICATED_CHECK_CODE).at(-1);
   const lock = findRecordedChecks(events, 'lock').at(-1);
   return chosen !== undefined && (lock === undefined || events.indexOf(lock) < events.indexOf(chosen));

@@ -84,7 +84,7 @@ export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Clai
     }
     const same = shares.find((one) => one.holder === share.holder || one.x === share.x);
     if (same === undefined) shares.push(share);
-    else if (same.holder !== share.holder || !isSame(same, share)) throw conflict(same, share);
+    else if (same.holder !== share.holder || !haveSameFingerprint(same, share)) throw createConflictError(same, share);
   }
   const added = shares.length - roster.shares.length;
   const unlisted = (roster.unlisted ?? 0) - added;
@@ -140,11 +140,11 @@ function checkClaim(value: unknown): Claim {
   throw new QuorateError('usage', `invalid enrollment claim file: ${checked.issues[0].message}`);
 }
 
-function isSame(one: RosterEntry, other: RosterEntry): boolean {
+function haveSameFingerprint(one: RosterEntry, other: RosterEntry): boolean {
   return one.fingerprint.salt === other.fingerprint.salt && one.fingerprint.sha256 === other.fingerprint.sha256;
 }
 
-function conflict(there: RosterEntry, claimed: RosterEntry): QuorateError {
+function createConflictError(there: RosterEntry, claimed: RosterEntry): QuorateError {
   const what =
     there.holder === claimed.holder
       ? `${claimed.holder} is already in the roster with a different share or fingerprint`

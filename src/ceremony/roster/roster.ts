@@ -44,14 +44,14 @@ export function renderRoster(roster: Roster): string {
   );
 }
 
-type Identity =
+type ShareLookupResult =
   | { readonly kind: 'current'; readonly entry: RosterEntry }
   | { readonly kind: 'old'; readonly entry: PreviousRosterEntry }
   /** `like` is the listed share with the same x-coordinate, if any, which suggests a typing error. */
   | { readonly kind: 'unknown'; readonly like?: RosterEntry };
 
 /** Looks a share up in the roster by its fingerprint. */
-export function identifyShare(roster: Roster, share: Share): Identity {
+export function identifyShare(roster: Roster, share: Share): ShareLookupResult {
   const entry = roster.shares.find((one) => one.x === share.x && matchesShareFingerprint(share, one.fingerprint));
   if (entry !== undefined) return { kind: 'current', entry };
   // Newest first. A share can be listed twice only if the roster was assembled from copies.

@@ -11,7 +11,7 @@ const MAX_SHARES = 255;
 /** A cluster's name in quorate.yaml, optionally followed by a namespace path: `prod-eu/team/a`. */
 export const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63})*$/;
 
-const whole = v.pipe(v.number(), v.integer(), v.minValue(1));
+const positiveIntegerSchema = v.pipe(v.number(), v.integer(), v.minValue(1));
 const utc = v.pipe(v.string(), v.isoTimestamp());
 
 const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/, 'must be two lower-case hexadecimal digits'));
@@ -52,7 +52,7 @@ const entry = v.pipe(
   ),
 );
 
-const old = v.strictObject({ generation: whole, holder: personNameSchema, x: coordinate, fingerprint });
+const previousEntrySchema = v.strictObject({ generation: positiveIntegerSchema, holder: personNameSchema, x: coordinate, fingerprint });
 
 const roster = v.pipe(
   v.strictObject({
@@ -61,33 +61,33 @@ const roster = v.pipe(
       v.regex(CLUSTER_NAME_PATTERN, 'must be a cluster name, optionally followed by /NAMESPACE'),
     ),
     'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
-    'generation': whole,
-    'threshold': whole,
+    'generation': positiveIntegerSchema,
+    'threshold': positiveIntegerSchema,
     /** The key that the shares split: the unseal key of a Shamir seal, or the recovery key of an auto-unseal seal. */
     'seal': v.optional(v.picklist(['shamir', 'recovery']), 'shamir'),
     'shares': v.pipe(v.array(entry), v.minLength(1), v.maxLength(MAX_SHARES)),
     /** The number of shares whose holders have not enrolled yet. */
     'unlisted': v.optional(v.pipe(v.number(), v.integer(), v.minValue(0))),
     /** Shares of earlier generations, kept so that they can be recognised. */
-    'previous': v.optional(v.array(old)),
+    'previous': v.optional(v.array(previousEntrySchema)),
   }),
   v.forward(
     v.check((one) => one.threshold <= countShares(one), 'the threshold is larger than the number of shares'),
     ['threshold'],
   ),
   v.forward(
-    v.check((one) => distinct(one.shares.map(({ x }) => x)), 'two shares have the same x-coordinate'),
+    v.check((one) => areDistinct(one.shares.map(({ x }) => x)), 'two shares have the same x-coordinate'),
     ['shares'],
   ),
   v.forward(
     v.check(
-      (one) => distinct(one.shares.map(({ holder }) => slugifyPersonName(holder))),
+      (one) => areDistinct(one.shares.map(({ holder }) => slugifyPersonName(holder))),
       'two custodians have the same name, ignoring case and punctuation',
     ),
     ['shares'],
   ),
   v.forward(
-    v.check((one) => distinct(one.shares.flatMap((share) => share.pgp ?? [])), 'two shares have the same OpenPGP key'),
+    v.check((one) => areDistinct(one.shares.flatMap((share) => share.pgp ?? [])), 'two shares have the same OpenPGP key'),
     ['shares'],
   ),
   v.forward(
@@ -110,7 +110,7 @@ export const rosterEntrySchema = entry;
 export const rosterSchema = roster;
 
 export type RosterEntry = v.InferOutput<typeof entry>;
-export type PreviousRosterEntry = v.InferOutput<typeof old>;
+export type PreviousRosterEntry = v.InferOutput<typeof previousEntrySchema>;
 export type Roster = v.InferOutput<typeof roster>;
 
 /** Returns the cluster's total number of shares, listed or not. */
@@ -121,6 +121,6 @@ export function countShares(one: {
   return one.shares.length + (one.unlisted ?? 0);
 }
 
-function distinct(values: readonly string[]): boolean {
+function areDistinct(values: readonly string[]): boolean {
   return new Set(values).size === values.length;
 }

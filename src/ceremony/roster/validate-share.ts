@@ -4,7 +4,7 @@ import { identifyShare } from './roster.ts';
 import type { Roster } from './schema.ts';
 
 /** The hint for a roster that predates the last rotation. */
-const NEWER_ROSTER =
+const OUTDATED_ROSTER_HINT =
   'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
 
 /** A share's roster entry. Has no holder or fingerprint if there is no roster, or an unlisted share was accepted. */
@@ -38,7 +38,7 @@ export interface ShareValidationOptions {
  */
 export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const admission =
-    options.roster === undefined ? withoutRoster(share, options) : byRoster(options.roster, share, options);
+    options.roster === undefined ? validateWithoutRoster(share, options) : validateWithRoster(options.roster, share, options);
   const { holder } = admission;
   if (holder !== undefined && options.expectedHolder !== undefined && holder !== options.expectedHolder) {
     throw new QuorateError('share-owner', `this is ${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {
@@ -54,7 +54,7 @@ export function validateShareAgainstRoster(share: Share, options: ShareValidatio
   return admission;
 }
 
-function byRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareRosterMatch {
+function validateWithRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const identity = identifyShare(roster, share);
   if (identity.kind === 'current') {
     const { holder, fingerprint } = identity.entry;
@@ -77,11 +77,11 @@ function byRoster(roster: Roster, share: Share, options: ShareValidationOptions)
   throw new QuorateError(
     'share-unknown',
     `this is not a share of ${roster.cluster}: its fingerprint is not in the roster`,
-    { hint: unknownHint(roster, identity.like?.holder) },
+    { hint: buildUnknownShareHint(roster, identity.like?.holder) },
   );
 }
 
-function withoutRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
+function validateWithoutRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   assertNotFromOtherCluster(share, undefined, options);
   return { generation: 0 };
 }
@@ -105,8 +105,8 @@ function assertNotFromOtherCluster(share: Share, own: string | undefined, option
   }
 }
 
-function unknownHint(roster: Roster, like: string | undefined): string {
-  return `${describeLikelyCause(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
+function buildUnknownShareHint(roster: Roster, like: string | undefined): string {
+  return `${describeLikelyCause(roster, like)} ${OUTDATED_ROSTER_HINT} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
 }
 
 function describeLikelyCause(roster: Roster, like: string | undefined): string {
@@ -142,7 +142,7 @@ export function findRejectedShareFingerprints(
 /** Creates the error for shares that match the roster but were rejected by `peers`. */
 export function createOutdatedRosterError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the shares match the roster, but ${peers} rejected them`, {
-    hint: `The cause is not a typing error. ${NEWER_ROSTER} A peer that missed a rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
+    hint: `The cause is not a typing error. ${OUTDATED_ROSTER_HINT} A peer that missed a rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
   });
 }
 
@@ -156,7 +156,7 @@ export function assertShareNotRejected(
     'share-generation',
     `${holder ?? 'this custodian'}'s share is one of those that the server already rejected in an earlier attempt. Not sent.`,
     {
-      hint: `${NEWER_ROSTER} Then submit the share that the rotation issued.`,
+      hint: `${OUTDATED_ROSTER_HINT} Then submit the share that the rotation issued.`,
     },
   );
 }

@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
-import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
+import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
 import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts';
 
 /**
@@ -38,10 +38,10 @@ export interface RotationAttempt {
   readonly followsPartlyWritten: boolean;
 }
 
-const LAST_CALL = 'last-call';
-const IN_HAND = 'in hand';
+const LAST_CALL_CHECK = 'last-call';
+const LAST_SHARE_ENTERED_FACT = 'in hand';
 /** Code of the check that found neither set of shares valid, which leaves only the snapshot. */
-const NO_LIVE_SET = 'no-live-set';
+const NO_VALID_SHARES_CHECK = 'no-live-set';
 
 /** Returns the latest attempt, or undefined if there is none or it was found to have changed nothing. */
 export function getCurrentRotationAttempt(events: readonly RecordLine[]): RotationAttempt | undefined {
@@ -72,7 +72,7 @@ export function getCurrentRotationAttempt(events: readonly RecordLine[]): Rotati
 function mayBePartlyWritten(events: readonly RecordLine[]): boolean {
   const whole = events.findLastIndex(
     (event) =>
-      (event.event === 'check' && event.code === VALID_SHARES_CHECK_CODE && event.ok) ||
+      (event.event === 'check' && event.code === VALID_SHARE_SET_CHECK && event.ok) ||
       event.event === 'quorum.unproved',
   );
   const since = events.slice(whole + 1);
@@ -98,14 +98,14 @@ export async function recordRotationAboutToComplete(
   { peer, term }: ActiveNodeSession,
 ): Promise<void> {
   const finding = `${peer.name} is the active node, and receives the request that completes the rotation`;
-  const facts = { leader: term ?? null, [IN_HAND]: run.remote === undefined };
-  await run.record({ event: 'check', code: LAST_CALL, ok: true, finding, facts });
+  const facts = { leader: term ?? null, [LAST_SHARE_ENTERED_FACT]: run.remote === undefined };
+  await run.record({ event: 'check', code: LAST_CALL_CHECK, ok: true, finding, facts });
   await run.record({ event: 'last-share.sending', operation: 'rotation' });
 }
 
 /** Reports whether the last share had been entered, and all others submitted, when the last call was recorded. */
 export function wasLastShareEnteredLocally(attempt: RotationAttempt): boolean {
-  return lastCallFacts(attempt)?.[IN_HAND] === true;
+  return lastCallFacts(attempt)?.[LAST_SHARE_ENTERED_FACT] === true;
 }
 
 /**
@@ -117,11 +117,11 @@ export function hasSameLeaderSinceLastShare(attempt: RotationAttempt, { term }: 
 }
 
 function lastCallFacts({ events }: RotationAttempt): Readonly<Record<string, unknown>> | undefined {
-  return findRecordedChecks(events, LAST_CALL).at(-1)?.facts;
+  return findRecordedChecks(events, LAST_CALL_CHECK).at(-1)?.facts;
 }
 
 export async function recordNoValidShares(run: CeremonyContext, finding: string): Promise<void> {
-  await run.record({ event: 'check', code: NO_LIVE_SET, ok: false, finding: finding.slice(0, 390) });
+  await run.record({ event: 'check', code: NO_VALID_SHARES_CHECK, ok: false, finding: finding.slice(0, 390) });
 }
 
 /**
@@ -130,13 +130,13 @@ export async function recordNoValidShares(run: CeremonyContext, finding: string)
  */
 export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): boolean {
   const last = events.findLast(
-    (event) => event.event === 'check' && (event.code === NO_LIVE_SET || event.code === VALID_SHARES_CHECK_CODE),
+    (event) => event.event === 'check' && (event.code === NO_VALID_SHARES_CHECK || event.code === VALID_SHARE_SET_CHECK),
   );
-  return last?.event === 'check' && last.code === NO_LIVE_SET;
+  return last?.event === 'check' && last.code === NO_VALID_SHARES_CHECK;
 }
 
 function findRecordedValidSet(events: readonly RecordLine[]): OldOrNewSharesVerdict | undefined {
-  const found = findRecordedChecks(events, VALID_SHARES_CHECK_CODE).findLast(({ ok }) => ok);
+  const found = findRecordedChecks(events, VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok);
   if (found === undefined) return undefined;
   const { set, by } = found.facts ?? {};
   return set === 'new' || set === 'old' ? { set, by: String(by) } : undefined;

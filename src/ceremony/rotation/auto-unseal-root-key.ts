@@ -38,10 +38,10 @@ import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 type AutoPlan = Pick<RotationPlan, 'snapshot' | 'cold'>;
 
-const CANCELLED =
+const CANCELLED_HINT =
   'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
 
-const LIMITS = [
+const LIMITATION_NOTES = [
   'The recovery shares are unchanged. The auto-unseal key still decrypts snapshots from before this rotation.',
   'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
@@ -51,7 +51,7 @@ export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly Ceremony
   return withLockReleaseOnFailure([
     createRotationLockStep(),
     rotateStep(plan),
-    settleStep(plan),
+    resolveOutcomeStep(plan),
     restartStep(plan),
     finishStep(),
   ]);
@@ -84,7 +84,7 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
       last: {
         decides: true,
         prepare: async () => {
-          await assertReadyToCompleteRotation(run, leadership, CANCELLED);
+          await assertReadyToCompleteRotation(run, leadership, CANCELLED_HINT);
           await ensureRecentSnapshot(run, plan);
         },
         sending: () => recordRotationAboutToComplete(run, leadership),
@@ -110,23 +110,23 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
 const recordRefused = (run: CeremonyContext): Promise<void> =>
   run.record({ event: 'last-share.void', operation: 'rotation', reason: 'refused' });
 
-function settleStep(plan: AutoPlan): CeremonyStep {
+function resolveOutcomeStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'settle',
     title: 'confirm that the new root key is in effect; rotate it again if it was only partly written',
     who: 'administrator',
     done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
-    run: (run) => settle(run, plan),
+    run: (run) => resolveOutcome(run, plan),
   };
 }
 
-async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
+async function resolveOutcome(run: CeremonyContext, plan: AutoPlan): Promise<void> {
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
   warnRotationOutcomeUnknown(run, attempt.events);
   const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
   const look = async (): Promise<'repaired' | 'given again' | undefined> => {
-    if (await leading((leadership) => isWithdrawn(run, leadership))) {
+    if (await leading((leadership) => cancelIfAwaitingShares(run, leadership))) {
       run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
     } else if ((await leading((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
       await cancelStaleKeyOperations(run, { tolerate: true });
@@ -154,7 +154,7 @@ async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
  * Cancels this ceremony's pending rotation, as an interrupted session leaves it. Returns true if the leader was still
  * waiting for shares.
  */
-async function isWithdrawn(run: CeremonyContext, leadership: ActiveNodeSession): Promise<boolean> {
+async function cancelIfAwaitingShares(run: CeremonyContext, leadership: ActiveNodeSession): Promise<boolean> {
   return cancelOwnRotation(run, leadership, await RotationOperation.on(leadership.session, 'rotate-root-key'));
 }
 
@@ -193,7 +193,7 @@ function finishStep(): CeremonyStep {
       await waitForRaftReplication(run, true);
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
-      for (const text of LIMITS) await recordAndShowNote(run, text);
+      for (const text of LIMITATION_NOTES) await recordAndShowNote(run, text);
     },
   };
 }

@@ -16,7 +16,7 @@ import {
 const MAX_CHECK_ATTEMPTS = 4;
 const RETRY_DELAY_MS = 1000;
 
-interface SweepOptions {
+interface CancelOptions {
   /** Nonces of the operations to keep. */
   readonly keep?: ReadonlySet<string>;
   /** Continues if a peer cannot be checked, instead of stopping the ceremony. */
@@ -32,9 +32,9 @@ interface SweepOptions {
  */
 export async function cancelStaleKeyOperations(
   run: CeremonyContext,
-  options: SweepOptions = {},
+  options: CancelOptions = {},
 ): Promise<readonly string[]> {
-  const { underWay, unknown } = await lookUntilAllAnswer(run);
+  const { underWay, unknown } = await findPendingOperationsWithRetry(run);
   for (const one of underWay) {
     if (options.keep?.has(one.nonce) === true) continue;
     if (options.ownOnly === true && !wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress)) continue;
@@ -65,7 +65,7 @@ const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'server-redirect',
 ]);
 
-async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingKeyOperationSearchResult> {
+async function findPendingOperationsWithRetry(run: CeremonyContext): Promise<PendingKeyOperationSearchResult> {
   for (let looks = 1; ; looks += 1) {
     const look = await findPendingOperations(run);
     const passing = look.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
@@ -98,7 +98,7 @@ export function confirmCancelOperation(
 }
 
 /** The record's wording for each reason to cancel an operation. */
-const WHY = {
+const CANCEL_REASONS = {
   own: { whose: 'started by this ceremony', decision: 'cancelled', by: 'quorate' },
   agreed: { whose: 'started outside this ceremony', decision: 'cancelled after confirmation', by: 'administrator' },
   left: { whose: 'left by a ceremony whose process was killed', decision: 'cancelled', by: 'quorate' },
@@ -108,7 +108,7 @@ const WHY = {
 async function cancel(
   run: CeremonyContext,
   { peer, what, path, nonce }: PendingKeyOperation,
-  why: keyof typeof WHY,
+  why: keyof typeof CANCEL_REASONS,
 ): Promise<void> {
   const cancelled = await withPeerSessionForRotation(run, peer, async (session) => {
     if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
@@ -121,9 +121,9 @@ async function cancel(
   await run.record({
     event: 'exception',
     expected: `no key operation in progress on ${peer.name}`,
-    happened: `${what} with nonce ${nonce}, ${WHY[why].whose}`,
-    decision: WHY[why].decision,
-    by: WHY[why].by,
+    happened: `${what} with nonce ${nonce}, ${CANCEL_REASONS[why].whose}`,
+    decision: CANCEL_REASONS[why].decision,
+    by: CANCEL_REASONS[why].by,
   });
 }
 

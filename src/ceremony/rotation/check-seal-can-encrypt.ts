@@ -9,7 +9,7 @@ const CODE = 'seal-encrypts';
 export const SEAL_UNAVAILABLE_HINT =
   "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min (the number of HSMs needed to encrypt) in the seal stanza, never below the seal's threshold, and restart the peers one by one.";
 
-type SealTrial =
+type SealTestResult =
   | { readonly result: 'encrypts' }
   /** `why` is the server's error text. */
   | { readonly result: 'fails' | 'unknown'; readonly why: string };
@@ -18,7 +18,7 @@ type SealTrial =
  * Makes the seal of a Raft server encrypt a value. This does not test decryption: a multi-HSM seal may unseal with
  * fewer HSMs than it needs to encrypt, and a replaced key encrypts but cannot unseal.
  */
-export async function testAutoUnsealEncryption(session: PeerSession): Promise<SealTrial> {
+export async function testAutoUnsealEncryption(session: PeerSession): Promise<SealTestResult> {
   // This is the first request of a joining peer. Use a random ID: Vault caches the encrypted challenge by ID, and would
   // answer a known one without using its seal (2.0.1).
   const body = { server_id: `quorate-${randomUUID()}` };

@@ -47,29 +47,29 @@ export async function findValidShareSet(
   });
   const fresh = getNewShareSet(run, plan);
   const old = getCurrentShareSet(run, 'the old shares');
-  const fits = await leading((leadership) => fitsNew(run, plan, leadership));
+  const fits = await leading((leadership) => hasNewSealConfig(run, plan, leadership));
   if (!fits)
     run.people.say(
       '  The seal configuration still has the old share count and threshold: the new shares are not in effect.',
     );
-  if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
-  if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
+  if (fits && (await testShareSet(run, plan, fresh))) return confirmStoredUnsealKey(run, plan, leading, fresh, old);
+  if (await testShareSet(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {
     await recordNoValidShares(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
-    throw lostRecoveryKey(run);
+    throw lostRecoveryKeyError(run);
   }
   run.people.say(
     '  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.',
   );
   const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
-  if (outcome === 'denied') throw mayNotRotate();
+  if (outcome === 'denied') throw rotationDeniedError();
   if (outcome === 'unknown call') {
     run.people.say(
       '!!  This server cannot rotate the root key without shares, so the old shares cannot be made valid again.',
     );
   } else {
-    if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
-    if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
+    if (await testShareSet(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
+    if (fits && (await testShareSet(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
   }
   await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
   throw createNoValidSharesError(run, 'serves');
@@ -80,7 +80,7 @@ export async function findValidShareSet(
  * peers cannot join, and the next rotation without shares would make the old shares valid again. Running such a
  * rotation now, with both sets available, reveals this.
  */
-async function confirm(
+async function confirmStoredUnsealKey(
   run: CeremonyContext,
   plan: RotationPlan,
   leading: RunOnActiveNode,
@@ -102,21 +102,21 @@ async function confirm(
     await run.record({ event: 'note', text });
     return byDrill;
   }
-  if (await isLive(run, plan, fresh))
+  if (await testShareSet(run, plan, fresh))
     return { set: 'new', by: 'a share drill, and another after the root key was rotated once more' };
-  if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
+  if (await testShareSet(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
   await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
   throw createNoValidSharesError(run, 'serves');
 }
 
 /** Reports whether the leader has the new share count and threshold, which are written last. */
-async function fitsNew(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
+async function hasNewSealConfig(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return true;
   const { shares, threshold } = await peer.sealStatus({ signal: run.signal });
   return shares === plan.shares && threshold === plan.threshold;
 }
 
-async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): Promise<boolean> {
+async function testShareSet(run: CeremonyContext, plan: RotationPlan, set: ShareSet): Promise<boolean> {
   const { opens } = await runShareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
   run.people.say(`  ${set.name}: ${opens ? 'valid' : 'refused'}`);
   await run.record({
@@ -128,7 +128,7 @@ async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): 
   return opens;
 }
 
-function mayNotRotate(): QuorateError {
+function rotationDeniedError(): QuorateError {
   return new QuorateError(
     'denied',
     'permission denied to rotate the root key again, which is needed because it was only partly written',
@@ -153,7 +153,7 @@ export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'
  * Returns the error for a partly written recovery key. The key and its share count and threshold are separate writes
  * (OpenBao 2.7.2). Between them, new shares with a higher threshold are rejected, because the server combines too few.
  */
-function lostRecoveryKey(run: CeremonyContext): QuorateError {
+function lostRecoveryKeyError(run: CeremonyContext): QuorateError {
   const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
   return new QuorateError('outcome-unknown', text, {
     hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule a snapshot restore, which discards all data written since the snapshot. ${formatRestoreHint(run, 'the old shares')}`,

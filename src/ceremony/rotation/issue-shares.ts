@@ -12,13 +12,13 @@ import {
   requireRotationAttempt,
   getNextShareGenerationNumber,
   type RotationPlan,
-  getNewShareDecryptionConfirmations,
+  getDecryptionProofs,
 } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { withRotationOperation } from './start-and-cancel-rotation.ts';
 import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issued-shares.ts';
 
-const SHARES_KNOWN =
+const SHARES_COMPROMISED_HINT =
   'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
 
 /** Returns the path of a custodian's new share. Each attempt has a separate folder. */
@@ -122,7 +122,7 @@ async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares
     who: name,
     pgp: fingerprint,
     file: issuedFile(attempt, name),
-    content: decodeEncryptedShare(shares[index] ?? '', name, SHARES_KNOWN),
+    content: decodeEncryptedShare(shares[index] ?? '', name, SHARES_COMPROMISED_HINT),
   }));
   await writeIssuedShareFiles(run, issued);
 }
@@ -135,7 +135,7 @@ export function createConfirmShareDecryptionStep(plan: RotationPlan): CeremonySt
     who: 'custodians',
     done: (run) => {
       const attempt = getCurrentRotationAttempt(run.events);
-      return attempt !== undefined && getNewShareDecryptionConfirmations(attempt).size === plan.custodians.length;
+      return attempt !== undefined && getDecryptionProofs(attempt).size === plan.custodians.length;
     },
     run: (run) => verifyCustodiansCanDecrypt(run, plan),
   };
@@ -151,6 +151,6 @@ export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: Rot
     generation: getNextShareGenerationNumber(run),
   }));
   await collectShareDecryptionProofs(run, issued, () =>
-    getNewShareDecryptionConfirmations(requireRotationAttempt(run)),
+    getDecryptionProofs(requireRotationAttempt(run)),
   );
 }

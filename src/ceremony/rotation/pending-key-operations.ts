@@ -40,7 +40,7 @@ const KINDS = [
 ] as const;
 
 /** The legacy paths, which have a second, independent state machine if an OpenBao listener enables them. */
-const LEGACY = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' }] as const;
+const LEGACY_OPERATIONS = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' }] as const;
 
 /**
  * Lists the pending key operations of every peer, without changing anything. Rotation state is per peer: a leader that
@@ -70,7 +70,7 @@ export async function findPendingOperations(
       }
     }),
   );
-  return { underWay: await eachOnce(run, underWay), unknown };
+  return { underWay: await deduplicateOperations(run, underWay), unknown };
 }
 
 const FORWARDING_TIMEOUT_MS = 10_000;
@@ -95,7 +95,7 @@ export async function retryWhileRedirected<T>(request: () => Promise<T>, signal:
  * Removes duplicates, preferring the leader's entry: standbys forward root generation requests, so all report the same
  * one.
  */
-async function eachOnce(
+async function deduplicateOperations(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   underWay: readonly PendingKeyOperation[],
 ): Promise<PendingKeyOperation[]> {
@@ -112,12 +112,12 @@ async function eachOnce(
 /** Reports whether a peer may have just lost leadership. */
 async function hasRecentLeaderChange(peers: readonly Peer[]): Promise<boolean> {
   if (peers.length === 1) return false;
-  const age = Math.min(...(await Promise.all(peers.map(ageOf))));
+  const age = Math.min(...(await Promise.all(peers.map(fetchLeaderTenureMs))));
   return age < MIN_LEADER_TENURE_MS || age === Infinity;
 }
 
 /** Returns the milliseconds since a peer became leader, or Infinity if it is not the leader. */
-async function ageOf(peer: Peer): Promise<number> {
+async function fetchLeaderTenureMs(peer: Peer): Promise<number> {
   try {
     const { isSelf, activeTime } = await peer.leader({ timeout: OPERATION_STATUS_TIMEOUT_MS });
     return isSelf ? getMsSinceBecameActiveNode(activeTime) : Infinity;
@@ -135,15 +135,15 @@ async function listPeerOperations(
   // Sealing a peer discards its operations, which exist only in memory. A namespace's operations survive its sealing,
   // and return 503 until it is unsealed (OpenBao 2.7.2).
   if (!initialised || (sealed && session.peer.namespace === '')) return [];
-  if (flavour !== 'openbao') return ask(session, false);
+  if (flavour !== 'openbao') return queryOperations(session, false);
   const deadline = Date.now() + LOCAL_RESPONSE_TIMEOUT_MS;
   // A former leader reports that it serves requests locally some tens of milliseconds before it does (OpenBao 2.7.2).
   let isSure = !hasNewLeader;
   for (;;) {
     // Check before and after: a peer may step down between two requests.
-    const before = await answersForItself(session);
-    const list = before ? await ask(session, true) : [];
-    if (before && (await answersForItself(session))) {
+    const before = await servesRequestsLocally(session);
+    const list = before ? await queryOperations(session, true) : [];
+    if (before && (await servesRequestsLocally(session))) {
       if (isSure || list.length > 0) return list;
       isSure = true;
       await sleep(RECHECK_DELAY_MS);
@@ -159,7 +159,7 @@ async function listPeerOperations(
   }
 }
 
-async function ask(session: PeerSession, legacy: boolean): Promise<readonly PendingKeyOperation[]> {
+async function queryOperations(session: PeerSession, legacy: boolean): Promise<readonly PendingKeyOperation[]> {
   const { peer } = session;
   const questions: { path: string; what: string; optional: boolean }[] = [];
   for (const { purpose, what, command } of KINDS) {
@@ -169,10 +169,10 @@ async function ask(session: PeerSession, legacy: boolean): Promise<readonly Pend
       optional: purpose === 'rotate-recovery-key',
     });
   }
-  if (legacy) questions.push(...LEGACY.map((one) => ({ ...one, optional: true })));
+  if (legacy) questions.push(...LEGACY_OPERATIONS.map((one) => ({ ...one, optional: true })));
   const list: PendingKeyOperation[] = [];
   for (const { path, what, optional } of questions) {
-    const status = await statusOf(session, path, optional);
+    const status = await fetchOperationStatus(session, path, optional);
     if (status?.started !== true) continue;
     const phase = status.verificationNonce === '' ? '' : ' (awaiting verification)';
     list.push({ peer, what: `${what}${phase}`, path, nonce: status.nonce, progress: status.progress });
@@ -185,14 +185,14 @@ async function ask(session: PeerSession, legacy: boolean): Promise<readonly Pend
  * them to the leader, so its own operations can be neither seen nor cancelled. Until it serves reads, its health
  * reports `replication_performance_mode` as `unknown` (OpenBao 2.7.2).
  */
-async function answersForItself(session: PeerSession): Promise<boolean> {
+async function servesRequestsLocally(session: PeerSession): Promise<boolean> {
   const health = await session
     .inNamespace('')
     .request(...apiCall('health'), undefined, { timeout: OPERATION_STATUS_TIMEOUT_MS });
   return getResponseData(health)['replication_performance_mode'] !== 'unknown';
 }
 
-async function statusOf(
+async function fetchOperationStatus(
   session: PeerSession,
   path: string,
   optional: boolean,

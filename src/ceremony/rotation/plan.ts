@@ -54,7 +54,7 @@ export function listCustodianPgpKeys(plan: RotationPlan): readonly (PgpPublicKey
 }
 
 /** Returns each custodian's latest proof of decrypting a share of this attempt. */
-export function getNewShareDecryptionConfirmations(
+export function getDecryptionProofs(
   attempt: RotationAttempt,
 ): ReadonlyMap<string, RecordedShareDecryption> {
   return readRecordedShareDecryptions(attempt.events);
@@ -70,7 +70,7 @@ export function buildRotatedRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'events'>,
   plan: RotationPlan,
 ): Roster {
-  const entries = buildRosterEntries(plan.custodians, getNewShareDecryptionConfirmations(requireRotationAttempt(run)));
+  const entries = buildRosterEntries(plan.custodians, getDecryptionProofs(requireRotationAttempt(run)));
   // Unlisted shares do not block this: the preflight has already reported them.
   if (run.roster !== undefined)
     return createRosterForNewShares(run.roster, entries, { threshold: plan.threshold, leaveUnlisted: true });

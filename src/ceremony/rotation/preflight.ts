@@ -51,7 +51,7 @@ export async function runRotationPreflight(
   const surveys = await fetchClusterStatus(run);
   const findings: PreflightFinding[] = [
     ...checkPeersReachable(surveys),
-    ...unsealed(surveys),
+    ...checkPeersUnsealed(surveys),
     ...checkSameVersion(surveys),
     ...checkClockSkew(surveys, run.policy),
     ...(await checkSingleLeader(run)),
@@ -86,17 +86,17 @@ export async function runRotationPreflight(
     return [
       ...(await checkCapabilities(session, listRequiredCapabilities(operation.path, options, surveys))),
       ...(await checkRaftVoters(run, session)),
-      ...(await audit(session)),
+      ...(await checkAuditDevices(session)),
       ...(options.takesEffect && detectKeyRotationKind(surveys) === 'rotate-recovery-key'
         ? [await checkSealCanEncrypt(session)]
         : []),
-      ...(fits ? [rosterFits(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
+      ...(fits ? [checkRosterMatches(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
     ];
   });
   return [...findings, ...more];
 }
 
-function unsealed(surveys: readonly PeerStatus[]): PreflightFinding[] {
+function checkPeersUnsealed(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const sealed = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
   if (sealed.length === 0) return [passedCheck('unsealed', 'all peers are unsealed')];
   return sealed.map((survey) =>
@@ -157,7 +157,7 @@ async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRu
 /**
  * Checks for a working audit device. Any response shows that one logged the request: with a broken device, all fail.
  */
-async function audit(session: PeerSession): Promise<PreflightFinding[]> {
+async function checkAuditDevices(session: PeerSession): Promise<PreflightFinding[]> {
   const reply = await session.inNamespace('').request(...apiCall('audits'));
   const devices = reply.status === 200 ? Object.keys(getResponseData(reply)).filter((name) => name.endsWith('/')) : [];
   if (devices.length > 0) {
@@ -175,7 +175,7 @@ async function audit(session: PeerSession): Promise<PreflightFinding[]> {
   ];
 }
 
-function rosterFits(
+function checkRosterMatches(
   run: PreflightContext,
   purpose: KeyRotationKind,
   status: KeyOperationStatus,
@@ -225,7 +225,7 @@ function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding
   ];
 }
 
-const FINDING = 'ssh-keys';
+const SSH_KEYS_CHECK = 'ssh-keys';
 
 /** Runs the preflight of a rotation that issues shares. */
 export async function runShareRotationPreflight(
@@ -254,7 +254,7 @@ export function checkEnoughCustodiansHaveSshKeys({
   const finding = `${able} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
   const mend =
     "Add each custodian's SSH key fingerprint (ssh-keygen -lf) to their roster entry, under ssh, or run the ceremony without --remote.";
-  return [ok ? passedCheck(FINDING, finding) : failedCheck(FINDING, finding, mend)];
+  return [ok ? passedCheck(SSH_KEYS_CHECK, finding) : failedCheck(SSH_KEYS_CHECK, finding, mend)];
 }
 
 /**
@@ -267,10 +267,10 @@ export function checkNewCustodiansHaveSshKeys(
 ): readonly PreflightFinding[] {
   if (remote === undefined) return [];
   const without = custodians.filter(({ ssh }) => ssh === undefined).map(({ name }) => name);
-  if (without.length === 0) return [passedCheck(FINDING, 'all new custodians have an SSH key')];
+  if (without.length === 0) return [passedCheck(SSH_KEYS_CHECK, 'all new custodians have an SSH key')];
   return [
     failedCheck(
-      FINDING,
+      SSH_KEYS_CHECK,
       `no SSH key for ${without.join(', ')}; remote custodians must sign a receipt for their new share`,
       "Add each custodian's SSH key to the ceremony script, under ssh, or run the ceremony without --remote.",
     ),

@@ -32,9 +32,9 @@ const autopilot = v.object({
 
 export type AutopilotState = v.InferOutput<typeof autopilot>;
 
-const FIX_LAG =
+const LAGGING_PEER_HINT =
   'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
-const FIX_MEMBERS =
+const MEMBERSHIP_HINT =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
 /**
@@ -70,7 +70,7 @@ export async function checkRaftVoters(
     faults = findVoterProblems(state, start, run.cluster.peers.length);
   }
   const count = Object.keys(state.servers).length;
-  const fix = count === run.cluster.peers.length ? FIX_LAG : FIX_MEMBERS;
+  const fix = count === run.cluster.peers.length ? LAGGING_PEER_HINT : MEMBERSHIP_HINT;
   if (faults.length > 0) return faults.map((finding) => failedCheck(RAFT_VOTERS_CHECK_CODE, finding, fix));
   return [
     passedCheck(
@@ -105,7 +105,7 @@ export function findVoterProblems(state: AutopilotState, start: number, peers: n
   const faults = servers.flatMap(([id, one]) => {
     const name = one.name ?? id;
     if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
-    if (milliseconds(one.last_contact) > MAX_LAST_CONTACT_MS)
+    if (parseGoDurationMs(one.last_contact) > MAX_LAST_CONTACT_MS)
       return [`the last contact with ${name} was ${one.last_contact} ago`];
     const behind = start - one.last_index;
     if (behind > 0) return [`${name} is ${formatCount(behind, 'entry', 'entries')} behind`];
@@ -119,7 +119,7 @@ export function findVoterProblems(state: AutopilotState, start: number, peers: n
 }
 
 /** Converts a Go duration (`1m2.5s`, `120ms`) to milliseconds. */
-function milliseconds(duration: string): number {
+function parseGoDurationMs(duration: string): number {
   // Smaller units count as zero.
   const units: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   return [...duration.matchAll(/([\d.]+)(h|ms|m|s|us|µs|ns)/g)].reduce(

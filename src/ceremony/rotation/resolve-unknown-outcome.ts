@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
+import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
 import { getCurrentRotationAttempt, type OldOrNewSharesVerdict, recordNoValidShares } from './attempt-state.ts';
 import { findValidShareSet, type RunOnActiveNode, createNoValidSharesError } from './find-valid-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
@@ -38,7 +38,7 @@ export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonySt
     title: 'determine whether the old or the new shares are valid, and repair the cluster if neither are',
     who: 'administrator, custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
-    run: (run) => settle(run, plan),
+    run: (run) => resolveOutcome(run, plan),
   };
 }
 
@@ -49,20 +49,20 @@ export async function recordValidShareSet(
 ): Promise<void> {
   await run.record({
     event: 'check',
-    code: VALID_SHARES_CHECK_CODE,
+    code: VALID_SHARE_SET_CHECK,
     ok: true,
     finding,
     facts: { set: live.set, by: live.by },
   });
 }
 
-async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+async function resolveOutcome(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
   warnRotationOutcomeUnknown(run, attempt.events);
   const live = await repair(run, plan);
   const away = new Set(await cancelStaleKeyOperations(run, { tolerate: true }));
-  for (const name of await leftSealed(run, plan, live)) away.add(name);
+  for (const name of await unsealRestartedPeers(run, plan, live)) away.add(name);
   for (const peer of away) {
     const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
     await recordAndShowNote(run, text);
@@ -84,7 +84,7 @@ async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
 }
 
 /** Unseals restarted peers with either set, while all custodians are present. Returns the peers that stay sealed. */
-async function leftSealed(
+async function unsealRestartedPeers(
   run: CeremonyContext,
   plan: RotationPlan,
   live: OldOrNewSharesVerdict,
@@ -138,17 +138,17 @@ export function warnRotationOutcomeUnknown(
 /** Repairs the cluster and returns the valid set of shares. Records each intermediate result. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
   const opened = { without: 0 };
-  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
+  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => unsealForElection(run, plan, opened));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
   const look = async (): Promise<OldOrNewSharesVerdict> => {
     // After a crash of all peers there is no election to wait for.
     const isAllDown = isJustResumed && !(await areEnoughPeersUnsealed(run, 'one'));
     isJustResumed = false;
-    if (isAllDown) await openAgain(run, plan, opened);
+    if (isAllDown) await unsealForElection(run, plan, opened);
     const given = await leading((leadership) => {
       opened.without = 0;
-      return giveAgain(run, plan, leadership);
+      return resubmitNewShares(run, plan, leadership);
     });
     return given ?? findValidShareSet(run, plan, leading);
   };
@@ -159,7 +159,7 @@ function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewShare
 }
 
 /** The first repair: if the leader still has the pending verification, resubmitting the new shares completes it. */
-async function giveAgain(
+async function resubmitNewShares(
   run: CeremonyContext,
   plan: RotationPlan,
   leadership: ActiveNodeSession,
@@ -191,7 +191,7 @@ async function giveAgain(
  * Unseals peers when too few are unsealed to elect a leader, and reports whether any was unsealed. Tries the new shares
  * first, because their custodians are present.
  */
-async function openAgain(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
+async function unsealForElection(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
   if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
     run.people.say(
       '!!  The peers unseal, but exit as soon as they become active: the root key was only partly written.',

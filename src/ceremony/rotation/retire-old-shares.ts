@@ -60,7 +60,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
  * Returns the reason why a drill cannot show that the old shares are invalid, or undefined if it can. A drill takes
  * exactly the new threshold of shares.
  */
-function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
+function explainSkippedDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
   if (roster === undefined) return undefined;
   if (countShares(roster) < threshold) {
     return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;
@@ -81,7 +81,7 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
     ({ ok }) => ok,
   );
   if (drilled.includes(true)) return;
-  const none = whyNoDrill(run.roster, plan);
+  const none = explainSkippedDrill(run.roster, plan);
   if (none !== undefined && drilled.length === 0) {
     await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: none });
     run.people.say(`  ${none}`);

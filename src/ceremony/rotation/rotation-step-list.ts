@@ -46,11 +46,11 @@ function proofStep(plan: RotationPlan): CeremonyStep {
 
 /** Appends the lock release to `steps`, and also releases the lock if a step fails without leaving state behind. */
 export function withLockReleaseOnFailure(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
-  return [...steps.map((step) => withLockReleaseOnError(step, leavesNothing)), releaseLockStep];
+  return [...steps.map((step) => withLockReleaseOnError(step, canReleaseLock)), releaseLockStep];
 }
 
 /** Reports whether other ceremonies may safely run before this one is resumed. */
-async function leavesNothing(run: CeremonyContext): Promise<boolean> {
+async function canReleaseLock(run: CeremonyContext): Promise<boolean> {
   return (
     getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listPeersWithKeyOperations(run)).length === 0
   );

@@ -82,7 +82,7 @@ export async function cancelOwnRotation(
   const before = await operation.cancel(nonce);
   const attempt = getCurrentRotationAttempt(run.events);
   if (before === undefined || attempt?.nonce !== nonce || !attempt.lastCallSent) return false;
-  if (!(await wasNotGiven(run, leadership, attempt, before))) return false;
+  if (!(await wasLastShareNeverSubmitted(run, leadership, attempt, before))) return false;
   await run.record({ event: 'last-share.void', operation: 'rotation', reason: 'not given' });
   return true;
 }
@@ -91,7 +91,7 @@ export async function cancelOwnRotation(
  * Reports whether a cancelled rotation certainly never received its last share. Progress alone is not enough: after a
  * failed write, the rotation waits for shares again with a progress of zero.
  */
-async function wasNotGiven(
+async function wasLastShareNeverSubmitted(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   attempt: RotationAttempt,

@@ -7,7 +7,7 @@ import { unsealPeers } from '../unseal/unseal-peers.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 
 const STATUS_TIMEOUT_MS = 5000;
-const REOPENED = 'reopened';
+const REOPENED_CHECK = 'reopened';
 
 /** The number of unsealed peers that is enough: any one, or a majority that can elect a leader. */
 type RequiredUnsealedPeers = 'one' | 'a majority';
@@ -31,7 +31,7 @@ export async function unsealAfterCrash(
   run.people.say(
     `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The rotation's outcome now depends on the data on disk.`,
   );
-  await startThoseThatAreDown(run);
+  await promptToStartServers(run);
   if (sets.length === 0 || (await areEnoughPeersUnsealed(run, enough))) return 'waiting';
   const opened = await tryShareSetsOnSealedPeers(run, sets);
   return opened.size > 0 ? 'opened' : 'refused';
@@ -47,43 +47,43 @@ export async function tryShareSetsOnSealedPeers(
 ): Promise<ReadonlyMap<string, string>> {
   const opened = new Map<string, string>();
   for (const set of sets) {
-    const sealed = (await look(run)).flatMap(({ state, peer, seal }): SealedPeer[] =>
+    const sealed = (await fetchStatuses(run)).flatMap(({ state, peer, seal }): SealedPeer[] =>
       state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
     );
     if (sealed.length === 0) break;
     const names = sealed.map(({ peer }) => peer.name).join(', ');
     run.people.say(`  Trying ${set.name} on ${names}; invalid shares are rejected and change nothing.`);
-    const open = await tryOn(run, sealed, set);
+    const open = await tryShareSet(run, sealed, set);
     for (const name of open) opened.set(name, set.name);
     const finding =
       open.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${open.join(', ')}`;
-    await run.record({ event: 'check', code: REOPENED, ok: open.length > 0, finding: finding.slice(0, 390) });
+    await run.record({ event: 'check', code: REOPENED_CHECK, ok: open.length > 0, finding: finding.slice(0, 390) });
     run.people.say(`  ${finding}`);
   }
   return opened;
 }
 
 export async function areEnoughPeersUnsealed(run: CeremonyContext, enough: RequiredUnsealedPeers): Promise<boolean> {
-  const surveys = await look(run);
+  const surveys = await fetchStatuses(run);
   const open = surveys.filter(isPeerUnsealed).length;
   return enough === 'one' ? open > 0 : open * 2 > surveys.length;
 }
 
-function look(run: CeremonyContext): Promise<readonly PeerStatus[]> {
+function fetchStatuses(run: CeremonyContext): Promise<readonly PeerStatus[]> {
   return fetchClusterStatus(run, STATUS_TIMEOUT_MS);
 }
 
 /** Has the operators start the unreachable servers. A majority is enough: one server may be unrecoverable. */
-async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
+async function promptToStartServers(run: CeremonyContext): Promise<void> {
   const mute = (surveys: readonly PeerStatus[]): readonly PeerStatus[] =>
     surveys.filter(({ state }) => state === 'unreachable');
-  const down = mute(await look(run));
+  const down = mute(await fetchStatuses(run));
   if (down.length === 0) return;
   const names = down.map(({ peer }) => peer.name).join(', ');
   await promptUntilManualStepVerified(run, {
     say: `Start the servers that are down, with their existing data: ${names}. Do not touch running servers.`,
     async why() {
-      const left = mute(await look(run));
+      const left = mute(await fetchStatuses(run));
       if (left.length * 2 < run.cluster.peers.length) return undefined;
       return left.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
     },
@@ -91,7 +91,7 @@ async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
 }
 
 /** Submits one set of shares, and returns the names of the peers that it unsealed. */
-async function tryOn(run: CeremonyContext, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
+async function tryShareSet(run: CeremonyContext, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
   const refused: CeremonyContext['people']['refused'] = (error) =>
     error.code === 'shares-wrong' ? Promise.reject(error) : run.people.refused(error);
   try {
@@ -99,6 +99,6 @@ async function tryOn(run: CeremonyContext, sealed: readonly SealedPeer[], set: S
   } catch (error) {
     if (!isQuorateError(error, 'shares-wrong')) throw error;
   }
-  const open = (await look(run)).filter(isPeerUnsealed).map(({ peer }) => peer.name);
+  const open = (await fetchStatuses(run)).filter(isPeerUnsealed).map(({ peer }) => peer.name);
   return sealed.map(({ peer }) => peer.name).filter((name) => open.includes(name));
 }

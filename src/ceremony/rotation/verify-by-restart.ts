@@ -18,7 +18,7 @@ const RESTART_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 500;
 const MAX_RESTART_PROMPTS = 5;
 const STATUS_TIMEOUT_MS = 5000;
-const COLD = 'cold';
+const NEW_KEY_VERIFIED_CHECK = 'cold';
 
 /** Verifies the new shares conclusively, by unsealing a restarted peer that has only the data on its disk. */
 export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
@@ -28,7 +28,7 @@ export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
     title: `restart ${which} and unseal it with the new shares`,
     who: 'administrator, custodians',
     done: isNewKeyVerified,
-    run: (run) => coldUnseal(run, plan),
+    run: (run) => restartAndUnseal(run, plan),
   };
 }
 
@@ -48,12 +48,12 @@ export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
 
 /** Reports whether the record shows that the new key of the current attempt was verified. */
 export function isNewKeyVerified(run: CeremonyContext): boolean {
-  return findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], COLD).some(({ ok }) => ok);
+  return findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], NEW_KEY_VERIFIED_CHECK).some(({ ok }) => ok);
 }
 
 /** Records that the new key was verified. */
 export function recordNewKeyVerified(run: CeremonyContext, finding: string): Promise<void> {
-  return run.record({ event: 'check', code: COLD, ok: true, finding: finding.slice(0, 390) });
+  return run.record({ event: 'check', code: NEW_KEY_VERIFIED_CHECK, ok: true, finding: finding.slice(0, 390) });
 }
 
 /**
@@ -86,12 +86,12 @@ export async function unsealPeersWithNewShares(run: CeremonyContext, plan: Rotat
   await recordNewKeyVerified(run, `${byNew.join(', ')} was sealed, then unsealed with only the new shares`);
 }
 
-async function coldUnseal(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+async function restartAndUnseal(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   await unsealAfterCrashWithNewShares(run, getNewShareSet(run, plan));
   await waitForRaftReplication(run, false);
   if (isNewKeyVerified(run)) return;
   const peer = await choosePeerToRestart(run, plan);
-  const seal = await sealedPeer(run, peer);
+  const seal = await promptForRestart(run, peer);
   const set = getNewShareSet(run, plan);
   if (seal.threshold !== plan.threshold || seal.shares !== plan.shares) {
     throw new QuorateError(
@@ -122,7 +122,7 @@ export async function choosePeerToRestart(run: CeremonyContext, plan: Pick<Rotat
 }
 
 /** Has an operator restart the peer, and returns its seal status once it is sealed. */
-async function sealedPeer(run: CeremonyContext, peer: Peer): Promise<SealStatus> {
+async function promptForRestart(run: CeremonyContext, peer: Peer): Promise<SealStatus> {
   for (let asked = 0; asked < MAX_RESTART_PROMPTS; asked += 1) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
     if (seal?.sealed === true) return seal;

@@ -31,11 +31,11 @@ export function createNamespaceUnsealCheckStep(plan: RotationPlan, namespace: st
     title: `check the new shares in a drill, then seal ${namespace} and unseal it with them`,
     who: 'custodians',
     done: isNewKeyVerified,
-    run: (run) => coldUnseal(run, plan, namespace),
+    run: (run) => sealAndUnsealNamespace(run, plan, namespace),
   };
 }
 
-async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: string): Promise<void> {
+async function sealAndUnsealNamespace(run: CeremonyContext, plan: RotationPlan, namespace: string): Promise<void> {
   const set = getNewShareSet(run, plan);
   const held: SubmittedShare[] = [];
   try {
@@ -52,7 +52,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
           hint: 'Resume the ceremony when enough custodians are present.',
         });
       }
-      const { opens } = await runShareDrill(replaying(run, held), plan.purpose, set, { refusalIsAnswer: true });
+      const { opens } = await runShareDrill(withReplayedShares(run, held), plan.purpose, set, { refusalIsAnswer: true });
       if (!opens) {
         throw new QuorateError('shares-wrong', `the server rejected the new shares, so ${namespace} was not sealed`, {
           hint: 'Do not seal or restart anything, and keep both sets of shares. Resume the ceremony.',
@@ -60,7 +60,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
       }
       await seal(run, namespace);
     }
-    await unseal(replaying(run, held), set, plan, namespace);
+    await unseal(withReplayedShares(run, held), set, plan, namespace);
   } finally {
     for (const { share } of held.splice(0)) share.bytes.wipe();
   }
@@ -74,7 +74,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
 }
 
 /** Returns a context that answers share prompts from `held`, in order, and then asks the custodians. */
-function replaying(run: CeremonyContext, held: readonly SubmittedShare[]): CeremonyContext {
+function withReplayedShares(run: CeremonyContext, held: readonly SubmittedShare[]): CeremonyContext {
   const left = [...held];
   const nextShare: CeremonyContext['people']['nextShare'] = async (request): Promise<ShareInput | null> => {
     const next = left.shift();

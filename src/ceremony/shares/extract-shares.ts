@@ -30,7 +30,7 @@ export function extractSharesFromText(
   };
   let start = 0;
   for (let at = 0; at <= text.length; at += 1) {
-    const width = at === text.length ? 1 : separatorAt(text, at);
+    const width = at === text.length ? 1 : separatorLengthAt(text, at);
     if (width === 0) continue;
     add(decodeShares(text.subarray(start, at), size, layers));
     start = at + width;
@@ -46,7 +46,7 @@ export function stripWhitespaceBytes(text: Uint8Array): Uint8Array {
   const characters = new Uint8Array(text.length);
   let count = 0;
   for (let at = 0; at < text.length; at += 1) {
-    const width = blankAt(text, at);
+    const width = whitespaceLengthAt(text, at);
     if (width === 0) {
       characters[count] = text[at] ?? 0;
       count += 1;
@@ -90,18 +90,18 @@ function isLabelled(text: Uint8Array): boolean {
 }
 
 /** Returns the length in bytes of the separator at `at`, or 0 if there is none. */
-function separatorAt(text: Uint8Array, at: number): number {
+function separatorLengthAt(text: Uint8Array, at: number): number {
   const [first = 0, second, third = 0] = text.subarray(at, at + 3);
   if (SEPARATORS.has(first)) return 1;
   // `=` separates NAME=VALUE, but is padding at the end of base64.
   if (first === 0x3d)
-    return second === undefined || second === 0x3d || blankAt(text, at + 1) > 0 || SEPARATORS.has(second) ? 0 : 1;
+    return second === undefined || second === 0x3d || whitespaceLengthAt(text, at + 1) > 0 || SEPARATORS.has(second) ? 0 : 1;
   // Typographic quotes, U+2018 to U+201F.
   return first === 0xe2 && second === 0x80 && third >= 0x98 && third <= 0x9f ? 3 : 0;
 }
 
 /** Returns the length in bytes of the UTF-8 whitespace or invisible character at `at`, or 0 for any other character. */
-function blankAt(text: Uint8Array, at: number): number {
+function whitespaceLengthAt(text: Uint8Array, at: number): number {
   const [first = 0, second = 0, third = 0] = text.subarray(at, at + 3);
   if (first === 0x20 || (first >= 0x09 && first <= 0x0d)) return 1;
   // A no-break space, a soft hyphen.

@@ -2,9 +2,9 @@ import { QuorateError } from '../../core/errors.ts';
 import { parseHexDigit } from '../../core/hex.ts';
 import { decodeBase64Digit } from './extract-shares.ts';
 
-const SHAPE = 'A share is 66 hexadecimal or 44 base64 characters.';
-const COUNT = `${SHAPE} Whitespace is ignored.`;
-const ALIKE = 'Check for look-alike characters: 0 and O, 1 and l, 5 and S, 8 and B.';
+const SHARE_FORMAT_HINT = 'A share is 66 hexadecimal or 44 base64 characters.';
+const SHARE_LENGTH_HINT = `${SHARE_FORMAT_HINT} Whitespace is ignored.`;
+const LOOK_ALIKE_HINT = 'Check for look-alike characters: 0 and O, 1 and l, 5 and S, 8 and B.';
 
 /**
  * Builds an error that tells the user what an invalid share looks like instead. It reports types, counts and positions
@@ -17,7 +17,7 @@ export function diagnoseInvalidShare(
   text: Uint8Array,
   options: { readonly single: boolean },
 ): QuorateError {
-  const [message, hint] = explain(raw, text, options.single);
+  const [message, hint] = describeInvalidInput(raw, text, options.single);
   return new QuorateError('share-invalid', message, { hint });
 }
 
@@ -26,74 +26,74 @@ export function diagnoseInvalidShare(
  * reverse.
  */
 export function diagnoseShareSize({ single }: { readonly single: boolean }): QuorateError {
-  const [message, hint] = single ? notSingle() : withoutX();
+  const [message, hint] = single ? describeUnexpectedCoordinate() : describeMissingCoordinate();
   return new QuorateError('share-invalid', message, { hint });
 }
 
-function explain(raw: Uint8Array, text: Uint8Array, single: boolean): readonly [string, string] {
+function describeInvalidInput(raw: Uint8Array, text: Uint8Array, single: boolean): readonly [string, string] {
   const length = text.length;
-  if (length === 0) return ['no share was entered', SHAPE];
-  return foreign(raw, text) ?? misspelt(text, length, single);
+  if (length === 0) return ['no share was entered', SHARE_FORMAT_HINT];
+  return describeNonShareInput(raw, text) ?? describeMistypedShare(text, length, single);
 }
 
 /** Recognises other material that custodians have at hand in a ceremony and may submit by mistake. */
-function foreign(raw: Uint8Array, text: Uint8Array): readonly [string, string] | undefined {
+function describeNonShareInput(raw: Uint8Array, text: Uint8Array): readonly [string, string] | undefined {
   const decrypt = 'Decrypt it first with `quorate custodian decrypt`, or submit it as an encrypted file.';
   if (startsWith(text, '-----BEGINPGPMESSAGE')) return ['that is an encrypted OpenPGP message, not a share', decrypt];
-  if (startsWith(text, '-----BEGIN')) return ['that is a key or certificate, not a share', SHAPE];
+  if (startsWith(text, '-----BEGIN')) return ['that is a key or certificate, not a share', SHARE_FORMAT_HINT];
   if (startsWith(text, 'ssh-') || startsWith(text, 'ecdsa-sha2-') || startsWith(text, 'sk-'))
-    return ['that is an SSH key, not a share', SHAPE];
+    return ['that is an SSH key, not a share', SHARE_FORMAT_HINT];
   if (isToken(text))
     return [
       'that looks like a token, not a share',
       'Revoke the token: it is exposed to anyone who could see this screen.',
     ];
   if (startsWith(text, '{') || startsWith(text, '['))
-    return ['the JSON contains no share', `${SHAPE} Decrypt encrypted shares first.`];
-  if (isQuote(text[0])) return ['the quoted text is not a share', SHAPE];
+    return ['the JSON contains no share', `${SHARE_FORMAT_HINT} Decrypt encrypted shares first.`];
+  if (isQuote(text[0])) return ['the quoted text is not a share', SHARE_FORMAT_HINT];
   if (raw[0] === 0xff || raw[0] === 0xfe || raw.includes(0))
-    return ['that is not plain text (UTF-16 or binary)', `${SHAPE} Save the file as UTF-8 text.`];
+    return ['that is not plain text (UTF-16 or binary)', `${SHARE_FORMAT_HINT} Save the file as UTF-8 text.`];
   if ((text[0] ?? 0) >= 0x80)
-    return ['that is binary data, such as an OpenPGP message or a raw share', `${SHAPE} ${decrypt}`];
+    return ['that is binary data, such as an OpenPGP message or a raw share', `${SHARE_FORMAT_HINT} ${decrypt}`];
   if (text.length > 88 && startsWithAny(text, ['wc', 'wV', 'hQ', 'hF', 'hE']) && text.every(isBase64))
     return ['that is an encrypted OpenPGP message in base64, as the server issues it, not a share', decrypt];
-  if (text.includes(0x3a)) return ['the text after the colon is not a share', SHAPE];
-  if (wordCount(raw) >= 12) return ['that is a sequence of words, not a share', SHAPE];
+  if (text.includes(0x3a)) return ['the text after the colon is not a share', SHARE_FORMAT_HINT];
+  if (countWords(raw) >= 12) return ['that is a sequence of words, not a share', SHARE_FORMAT_HINT];
   return undefined;
 }
 
 /** Describes an input that resembles a share, but has an invalid character or the wrong length. */
-function misspelt(text: Uint8Array, length: number, single: boolean): readonly [string, string] {
+function describeMistypedShare(text: Uint8Array, length: number, single: boolean): readonly [string, string] {
   const odd = [...text.entries()].filter(([, character]) => !isHex(character)).map(([index]) => index);
   // Mostly hexadecimal digits, so the input was meant as hexadecimal: in base64 only a third of the characters would
   // be.
   if (odd.length <= 4 && length > 44) {
     const [first] = odd;
     if ((length === 66 || length === 64) && first !== undefined) {
-      return [`character ${first + 1} of ${length} is not hexadecimal`, ALIKE];
+      return [`character ${first + 1} of ${length} is not hexadecimal`, LOOK_ALIKE_HINT];
     }
-    return [`the input has ${length} hexadecimal characters, but a share has ${single ? '64' : '66'}`, COUNT];
+    return [`the input has ${length} hexadecimal characters, but a share has ${single ? '64' : '66'}`, SHARE_LENGTH_HINT];
   }
   if (length === 44) {
     const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
-    if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, ALIKE];
+    if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, LOOK_ALIKE_HINT];
     if (text[43] === 0x3d)
-      return single ? ['character 43 of 44 is not valid base64 in that position', ALIKE] : withoutX();
+      return single ? ['character 43 of 44 is not valid base64 in that position', LOOK_ALIKE_HINT] : describeMissingCoordinate();
   }
   return [
     `the input has ${length} characters, but a share has ${single ? '64' : '66'} in hexadecimal or 44 in base64`,
-    COUNT,
+    SHARE_LENGTH_HINT,
   ];
 }
 
-function withoutX(): readonly [string, string] {
+function describeMissingCoordinate(): readonly [string, string] {
   return [
     'the input has 32 bytes, but a share has 33: the last byte (the x-coordinate) is missing',
     'Check whether two hexadecimal characters were lost. It may also be the key of a single-share cluster, or not a share at all.',
   ];
 }
 
-function notSingle(): readonly [string, string] {
+function describeUnexpectedCoordinate(): readonly [string, string] {
   return [
     "the input has 33 bytes, but this cluster's single share has 32",
     'Use the current key. This share is from another cluster, or from when this cluster had several shares.',
@@ -122,7 +122,7 @@ const isHex = (character: number): boolean => parseHexDigit(character) >= 0;
 
 const isBase64 = (character: number): boolean => decodeBase64Digit(character) >= 0 || character === 0x3d;
 
-function wordCount(raw: Uint8Array): number {
+function countWords(raw: Uint8Array): number {
   let words = 0;
   let length = 0;
   for (const character of raw) {

@@ -10,7 +10,7 @@ import { fingerprintShare, type Share } from './share.ts';
  * The proof of decryption that a custodian sends to the administrator: the share's fingerprint, never the share itself,
  * and the digest of the encrypted file.
  */
-const proof = v.strictObject({
+const proofSchema = v.strictObject({
   proof: v.literal('share'),
   ceremony: v.optional(v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$/))),
   holder: v.optional(personNameSchema),
@@ -21,7 +21,7 @@ const proof = v.strictObject({
   ciphertext: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
 });
 
-type Proof = v.InferOutput<typeof proof>;
+type Proof = v.InferOutput<typeof proofSchema>;
 
 const MAX_PROOF_CHARS = 2000;
 
@@ -31,7 +31,7 @@ export function createShareDecryptionProof(
   ciphertext: Uint8Array,
   who: { readonly holder?: string | undefined; readonly ceremony?: string | undefined } = {},
 ): Proof {
-  const checked = v.safeParse(proof, {
+  const checked = v.safeParse(proofSchema, {
     proof: 'share',
     ...omitUndefined({ ceremony: who.ceremony, holder: who.holder }),
     x: share.x,
@@ -57,7 +57,7 @@ export function parseShareDecryptionProof(
   issued: { readonly holder: string; readonly ciphertext: Uint8Array; readonly ceremony?: string },
 ): Proof {
   const parsed = text.length > MAX_PROOF_CHARS ? undefined : parseJsonOrUndefined(text);
-  const checked = v.safeParse(proof, parsed);
+  const checked = v.safeParse(proofSchema, parsed);
   if (!checked.success) {
     throw new QuorateError(
       'share-invalid',

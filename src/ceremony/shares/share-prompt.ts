@@ -60,7 +60,7 @@ export async function promptForShare(
     let share: Share | undefined;
     try {
       share = parseShare(answer.text, { single });
-      const admission = await admit(run, share, answer, taken, options);
+      const admission = await validateOrConfirmShare(run, share, answer, taken, options);
       assertShareNotRejected(admission, options.dead);
       return { share, admission };
     } catch (error) {
@@ -74,7 +74,7 @@ export async function promptForShare(
   }
 }
 
-async function admit(
+async function validateOrConfirmShare(
   run: CeremonyContext,
   share: Share,
   answer: ShareInput,
@@ -93,12 +93,12 @@ async function admit(
     const overrulable = isQuorateError(error, 'share-unknown') || isQuorateError(error, 'share-generation');
     const allowed = unlistedShare === 'doubted' ? dead !== undefined && dead.size > 0 : unlistedShare;
     if (!overrulable || !allowed) throw error;
-    await confirmException(run, share, answer, error);
+    await confirmUnlistedShare(run, share, answer, error);
     return validateShareAgainstRoster(share, { ...known, overruled: new Set(['share-unknown', 'share-generation']) });
   }
 }
 
-async function confirmException(
+async function confirmUnlistedShare(
   run: CeremonyContext,
   share: Share,
   answer: ShareInput,

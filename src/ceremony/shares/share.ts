@@ -36,7 +36,7 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
   return text.expose((raw) =>
     withShares(raw, single ? SINGLE_SHARE_BYTES : SHARE_BYTES, (found, utf8) => {
       const [share, ...others] = found;
-      if (share !== undefined && others.length === 0) return makeShare(share);
+      if (share !== undefined && others.length === 0) return createShare(share);
       if (share !== undefined) {
         throw new QuorateError('share-invalid', `the input contains ${found.length} shares, but only one is expected`, {
           hint: 'Submit one share at a time. To select the second share in a file, use FILE#2.',
@@ -113,7 +113,7 @@ export function matchesShareFingerprint(share: Share, fingerprint: Fingerprint):
   return fingerprintShare(share, fingerprint.salt).sha256 === fingerprint.sha256;
 }
 
-function makeShare(bytes: Uint8Array): Share {
+function createShare(bytes: Uint8Array): Share {
   if (bytes.length === SINGLE_SHARE_BYTES) return { bytes: new Secret(bytes), x: '00' };
   const x = bytes[SHARE_BYTES - 1] ?? 0;
   if (x === 0) {

@@ -20,7 +20,7 @@ export const SNAPSHOT_SCRIPT_FIELDS = {
 } as const;
 
 type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_SCRIPT_FIELDS, undefined>>;
-type Reader = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;
+type SnapshotContext = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;
 
 export interface ChosenSnapshot {
   readonly snapshot: SnapshotFile;
@@ -30,10 +30,10 @@ export interface ChosenSnapshot {
   readonly isAssumed: boolean;
 }
 
-const SNAPSHOT = 'snapshot';
+const SNAPSHOT_CHECK = 'snapshot';
 
 /** Caches each script's snapshot, so that a large file is read only once per session. */
-const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
+const snapshotCache = new WeakMap<SnapshotScript, SnapshotFile>();
 
 /**
  * Reads the script's snapshot and finds its roster.
@@ -41,12 +41,12 @@ const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
  * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findSnapshotRoster`.
  */
 export async function chooseSnapshot(
-  run: Reader,
+  run: SnapshotContext,
   script: SnapshotScript,
   live?: SnapshotMetadata,
 ): Promise<ChosenSnapshot> {
-  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
-  loaded.set(script, snapshot);
+  const snapshot = snapshotCache.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  snapshotCache.set(script, snapshot);
   const { manifest, lineage, keyId } = snapshot;
   const named = script.roster === undefined ? undefined : await loadRoster(resolve(run.scriptFolder, script.roster));
   const ids = [manifest?.['cluster-id'], named?.['cluster-id'], run.roster?.['cluster-id']];
@@ -101,7 +101,7 @@ export async function recordChosenSnapshot(
   const finding = describeChosenSnapshot(choice);
   const generation = choice.roster?.generation ?? null;
   const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...more };
-  await run.record({ event: 'check', code: SNAPSHOT, ok: true, finding, facts });
+  await run.record({ event: 'check', code: SNAPSHOT_CHECK, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }
 
@@ -109,7 +109,7 @@ export async function recordChosenSnapshot(
 export const getRecordedSnapshotDetails = ({
   events,
 }: Pick<CeremonyContext, 'events'>): Readonly<Record<string, unknown>> | undefined =>
-  findRecordedChecks(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
+  findRecordedChecks(events, SNAPSHOT_CHECK).findLast(({ facts }) => facts !== undefined)?.facts;
 
 /**
  * Returns the choice recorded by `recordChosenSnapshot`.
@@ -117,14 +117,14 @@ export const getRecordedSnapshotDetails = ({
  */
 export async function reloadChosenSnapshot(run: CeremonyContext, script: SnapshotScript): Promise<ChosenSnapshot> {
   const { digest, generation } = getRecordedSnapshotDetails(run) ?? {};
-  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  const snapshot = snapshotCache.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
   if (snapshot.digest !== digest) {
     throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {
       hint: 'Put the original snapshot file back, and resume the ceremony.',
     });
   }
-  loaded.set(script, snapshot);
+  snapshotCache.set(script, snapshot);
   const fixed = { ...script, generation: typeof generation === 'number' ? generation : undefined };
-  loaded.set(fixed, snapshot);
+  snapshotCache.set(fixed, snapshot);
   return chooseSnapshot(run, fixed);
 }

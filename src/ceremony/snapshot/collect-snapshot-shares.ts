@@ -5,7 +5,7 @@ import type { ShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import type { Roster } from '../roster/schema.ts';
 
-const SNAPSHOT_OPENS = 'snapshot-opens';
+const SNAPSHOT_DECRYPTED_CHECK = 'snapshot-opens';
 
 /** Hint for when quorate chose the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
 export const WRONG_SNAPSHOT_SHARES_HINT =
@@ -40,8 +40,8 @@ export async function recordSnapshotDecrypted(
   more: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const facts = { generation: roster?.generation ?? null, ...more };
-  await run.record({ event: 'check', code: SNAPSHOT_OPENS, ok: true, finding: finding.slice(0, 390), facts });
+  await run.record({ event: 'check', code: SNAPSHOT_DECRYPTED_CHECK, ok: true, finding: finding.slice(0, 390), facts });
 }
 
 export const areSnapshotSharesVerified = ({ events }: Pick<CeremonyContext, 'events'>): boolean =>
-  findRecordedChecks(events, SNAPSHOT_OPENS).length > 0;
+  findRecordedChecks(events, SNAPSHOT_DECRYPTED_CHECK).length > 0;

@@ -12,7 +12,7 @@ export const RAFT_SNAPSHOT_API_PATH = endpointPath('downloadSnapshot');
 /**
  * Streams a snapshot into a new file, and has `check` read the file back. Removes the file if either fails.
  * @throws QuorateError `file-exists`, `file-invalid` (also for a full disk), `denied`; transport errors; as
- * `explainCutOff`.
+ * `diagnoseIncompleteSnapshot`.
  */
 export function downloadSnapshot<T>(
   session: PeerSession,
@@ -27,7 +27,7 @@ export function downloadSnapshot<T>(
       });
     };
     const received = await session.inNamespace('').download(readPath('downloadSnapshot'), sink, { signal });
-    const checked = await check(readFileChunks(path)).catch((error: unknown) => explainCutOff(session, error));
+    const checked = await check(readFileChunks(path)).catch((error: unknown) => diagnoseIncompleteSnapshot(session, error));
     return { ...received, checked };
   });
 }
@@ -58,7 +58,7 @@ export async function fetchCurrentSnapshotMetadata(
     inspectSnapshot(pipe, 'the snapshot'),
   ]);
   if (received.status === 'rejected') throw received.reason;
-  return inspected.status === 'fulfilled' ? inspected.value : explainCutOff(session, inspected.reason);
+  return inspected.status === 'fulfilled' ? inspected.value : diagnoseIncompleteSnapshot(session, inspected.reason);
 }
 
 /**
@@ -66,7 +66,7 @@ export async function fetchCurrentSnapshotMetadata(
  * returns 200 (OpenBao 2.7.2).
  * @throws QuorateError `preflight-failed` if the seal is the cause, otherwise `server-response`.
  */
-async function explainCutOff(session: PeerSession, error: unknown): Promise<never> {
+async function diagnoseIncompleteSnapshot(session: PeerSession, error: unknown): Promise<never> {
   if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;
   const { name } = session.peer;
   const trial = await testAutoUnsealEncryption(session);

@@ -24,7 +24,7 @@ export interface TemporaryInitKeys {
  * Initialises a short-lived cluster, because only an unsealed server can restore a snapshot. Its keys exist only in
  * memory, and are invalid once the snapshot is applied.
  */
-export class TemporaryInitForRestore {
+export class TemporaryCluster {
   held: TemporaryInitKeys | undefined;
 
   /** Initialises and unseals an empty server, and waits until it is active. @throws QuorateError as `Peer.initialise`. */

@@ -50,7 +50,7 @@ const RECOVERY_KEY = 'core/recovery-key';
 const WRITTEN_ONCE = ['core/cluster/local/info', 'sys/token/salt', 'core/wrapping/jwtkey'];
 /** Vault calls it `core/master`. */
 const OPENBAO_ROOT_KEY = 'core/root-key';
-const KEPT = new Set([SEAL_CONFIG, RECOVERY_CONFIG, STORED_KEYS, RECOVERY_KEY, OPENBAO_ROOT_KEY, ...WRITTEN_ONCE]);
+const INSPECTED_ENTRIES = new Set([SEAL_CONFIG, RECOVERY_CONFIG, STORED_KEYS, RECOVERY_KEY, OPENBAO_ROOT_KEY, ...WRITTEN_ONCE]);
 
 const count = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(255));
 const sealConfig = v.pipe(
@@ -95,7 +95,7 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
   for (; next.done !== true; next = await archive.next()) {
     const { key, value } = next.value;
     counts.entries += 1;
-    if (KEPT.has(key)) kept.set(key, Buffer.from(value));
+    if (INSPECTED_ENTRIES.has(key)) kept.set(key, Buffer.from(value));
     if (/^namespaces\/[^/]+\/core\/keyring$/.test(key)) counts.sealableNamespaces += 1;
     const [, release] = /^core\/versions\/(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(key) ?? [];
     if (release !== undefined && compareVersions(release, version ?? '') > 0) version = release;

@@ -14,7 +14,7 @@ const digest = v.pipe(
   v.string(),
   v.regex(/^sha256:[0-9a-f]{64}$/, 'must be sha256: followed by 64 hexadecimal digits'),
 );
-const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const word = v.pipe(v.string(), v.regex(/^[\w.+-]{0,64}$/));
 
 /** Not strict, so that later versions can add fields. */
@@ -25,12 +25,12 @@ const manifestSchema = v.object({
   'server': v.picklist(['openbao', 'vault']),
   'version': word,
   'taken': v.pipe(v.string(), v.isoTimestamp()),
-  'raft-index': whole,
-  'size': whole,
+  'raft-index': nonNegativeInteger,
+  'size': nonNegativeInteger,
   digest,
   'seal': word,
-  'shares': whole,
-  'threshold': whole,
+  'shares': nonNegativeInteger,
+  'threshold': nonNegativeInteger,
   'key-id': digest,
   /** The peers' API addresses. A restore onto other machines checks that they no longer answer. */
   'addresses': v.array(v.pipe(v.string(), v.maxLength(400))),

@@ -22,7 +22,7 @@ import {
   recordSnapshotDecrypted,
 } from './collect-snapshot-shares.ts';
 import type { TemporaryServerSealConfig, TemporaryServer } from './temporary-server.ts';
-import { TemporaryInitForRestore, chooseTemporaryInitShareCount } from './init-before-restore.ts';
+import { TemporaryCluster, chooseTemporaryInitShareCount } from './init-before-restore.ts';
 import { FORCE_RESTORE_API_PATH, uploadSnapshot } from './upload.ts';
 
 /*
@@ -65,7 +65,7 @@ export async function withSnapshotOnTemporaryServer<T>(
     const session = server.peer.session(token);
     token.wipe();
     try {
-      await recordOpened(run, request, program);
+      await recordSharesVerified(run, request, program);
       return await use(session);
     } finally {
       session.close();
@@ -76,7 +76,7 @@ export async function withSnapshotOnTemporaryServer<T>(
 }
 
 async function load(run: CeremonyContext, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
-  const throwaway = new TemporaryInitForRestore();
+  const throwaway = new TemporaryCluster();
   try {
     const size = chooseTemporaryInitShareCount(snapshot.quorum);
     const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
@@ -133,7 +133,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
   }
 }
 
-async function recordOpened(
+async function recordSharesVerified(
   run: CeremonyContext,
   { set, held, snapshot }: SnapshotRecoveryModeOptions,
   server: string,

@@ -37,7 +37,7 @@ export async function waitForSnapshotApplied(
   let isSilenceReported = false;
   for (;;) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
-    const state = stateOf(seal, held.clusterId);
+    const state = classifyRestoreState(seal, held.clusterId);
     if (state !== before) since = Date.now();
     before = state;
     const lasted = Date.now() - since;
@@ -59,12 +59,12 @@ export async function waitForSnapshotApplied(
     }
     if (state === 'sealed' && seal !== undefined) {
       if (held.shares.length === 0) {
-        if (lasted > AUTO_UNSEAL_TIMEOUT_MS) throw staysSealed(peer);
+        if (lasted > AUTO_UNSEAL_TIMEOUT_MS) throw autoUnsealFailedError(peer);
       } else if (seal.shares !== held.shares.length) {
         // The peer has been restarted since, and has the snapshot's seal.
         return true;
       } else {
-        const opened = await opens(run, peer, held);
+        const opened = await tryTemporaryShares(run, peer, held);
         if (opened !== undefined) return !opened;
       }
     }
@@ -83,7 +83,7 @@ export function describeUnresponsivePeer({ name }: Peer): string {
 
 type State = 'silent' | 'empty' | 'sealed' | 'changing' | 'throwaway' | 'another cluster';
 
-function stateOf(seal: SealStatus | undefined, throwaway: string): State {
+function classifyRestoreState(seal: SealStatus | undefined, throwaway: string): State {
   if (seal === undefined) return 'silent';
   if (!seal.initialised) return 'empty';
   if (seal.sealed) return 'sealed';
@@ -92,7 +92,7 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
 }
 
 /** Reports whether the temporary shares still unseal the peer, or undefined if its response is inconclusive. */
-async function opens(
+async function tryTemporaryShares(
   run: Pick<CeremonyContext, 'signal'>,
   peer: Peer,
   { shares }: TemporaryInitKeys,
@@ -110,7 +110,7 @@ async function opens(
   }
 }
 
-function staysSealed(peer: Peer): QuorateError {
+function autoUnsealFailedError(peer: Peer): QuorateError {
   return new QuorateError('not-ready', `${peer.name} accepted the snapshot, but did not auto-unseal`, {
     hint: `Check the log of ${peer.name} and that its HSM or key service responds. Then resume to start again with an empty data folder.`,
   });

@@ -3,7 +3,7 @@ import { promptForShare, type SubmittedShare, type SharePrompt } from '../shares
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { formatShareProgress, createWrongSharesError } from '../quorum/share-collection-options.ts';
 import { listAcceptedShares } from '../quorum/started-key-operations.ts';
-import { createContextPromptingForShares } from '../quorum/share-set.ts';
+import { withSharePrompts } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
 import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
 import { submitShareToPeer } from './submit-share.ts';
@@ -23,7 +23,7 @@ import {
 import { recheckUnreachablePeer, waitUntilPeersJoinedRaft, waitUntilPeersUnsealed } from './wait-for-peers.ts';
 
 /** The state of one `unsealPeers` call. */
-interface Attempt {
+interface UnsealAttempt {
   readonly options: UnsealOptions;
   readonly targets: readonly PeerUnsealState[];
   readonly held: SubmittedShare[];
@@ -42,7 +42,7 @@ export async function unsealPeers(
 ): Promise<readonly UnsealFailure[]> {
   const { kept, absent = [], migrate, set } = options;
   if (whole.remote !== undefined && kept === undefined) return unsealRemotely(whole, whole.remote, peers, options);
-  const run = createContextPromptingForShares(whole, set);
+  const run = withSharePrompts(whole, set);
   const call = { migrate, signal: run.signal };
   const targets = [
     ...peers.map(({ peer, seal }) => createPeerUnsealState(peer, seal, call)),
@@ -52,10 +52,10 @@ export async function unsealPeers(
       state: 'away',
     })),
   ];
-  const attempt: Attempt = { options, targets, held: kept ?? [] };
-  for (const target of targets) await settleEarlierProgress(run, target);
+  const attempt: UnsealAttempt = { options, targets, held: kept ?? [] };
+  for (const target of targets) await handleExistingProgress(run, target);
   try {
-    await collect(run, attempt);
+    await collectShares(run, attempt);
   } catch (error) {
     if (isQuorateError(error, 'deadline-passed')) {
       const given = targets.filter(({ state, counted }) => state === 'sealed' && counted.size > 0);
@@ -63,7 +63,7 @@ export async function unsealPeers(
     }
     throw error;
   } finally {
-    if (kept === undefined) wipeHeld(attempt);
+    if (kept === undefined) wipeHeldShares(attempt);
   }
   return targets
     .filter(({ state }) => state !== 'unsealed')
@@ -75,17 +75,17 @@ export async function unsealPeers(
     }));
 }
 
-async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
+async function collectShares(run: CeremonyContext, attempt: UnsealAttempt): Promise<void> {
   const { targets, held, options } = attempt;
   const giveHeld = async (to: readonly PeerUnsealState[]): Promise<void> => {
-    for (const given of [...held]) await giveToAll(run, attempt, to, given);
+    for (const given of [...held]) await submitShareToPeers(run, attempt, to, given);
   };
   await giveHeld(targets);
   for (;;) {
     // Unreachable peers may be back. They receive the held shares, and all later ones.
     const back = await Promise.all(targets.map((target) => recheckUnreachablePeer(run, target, options.wants)));
     const fresh = targets.filter((_, index) => back[index]);
-    for (const target of fresh) await settleEarlierProgress(run, target);
+    for (const target of fresh) await handleExistingProgress(run, target);
     await giveHeld(fresh);
     const waiting = targets.filter(({ state }) => state === 'sealed');
     if (waiting.length === 0) {
@@ -102,9 +102,9 @@ async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
     });
     if (given === null) return;
     held.push(given);
-    run.people.say(`  ${acceptedLine(given)}`);
-    await giveToAll(run, attempt, waiting, given);
-    if (options.hold !== true && options.kept === undefined) wipeHeld(attempt);
+    run.people.say(`  ${formatAcceptedShare(given)}`);
+    await submitShareToPeers(run, attempt, waiting, given);
+    if (options.hold !== true && options.kept === undefined) wipeHeldShares(attempt);
   }
 }
 
@@ -130,16 +130,16 @@ function buildSharePrompt(
   };
 }
 
-function acceptedLine({ share, admission }: SubmittedShare): string {
+function formatAcceptedShare({ share, admission }: SubmittedShare): string {
   const { holder, generation } = admission;
   if (holder === undefined) return `accepted a share whose custodian is not in any roster (x-coordinate ${share.x})`;
   return `accepted from ${holder} (share ${share.x}, generation ${generation})`;
 }
 
 /** Submits one share to several peers. A wrong set of shares is reported once, and collection restarts from zero. */
-async function giveToAll(
+async function submitShareToPeers(
   run: CeremonyContext,
-  attempt: Attempt,
+  attempt: UnsealAttempt,
   waiting: readonly PeerUnsealState[],
   given: SubmittedShare,
 ): Promise<void> {
@@ -151,7 +151,7 @@ async function giveToAll(
   const wrong = sealed.filter((_, index) => refusals[index]);
   if (wrong.length === 0) return;
   // The held shares belong to the wrong set too.
-  wipeHeld(attempt);
+  wipeHeldShares(attempt);
   for (const [index, target] of sealed.entries()) {
     if (refusals[index] !== true) continue;
     target.dead = new Set([
@@ -166,7 +166,7 @@ async function giveToAll(
 }
 
 /** Handles a peer's existing unseal progress, from an interrupted session of this ceremony or from another client. */
-async function settleEarlierProgress(run: CeremonyContext, target: PeerUnsealState): Promise<void> {
+async function handleExistingProgress(run: CeremonyContext, target: PeerUnsealState): Promise<void> {
   const { counted, unseal } = target;
   const { progress, threshold, nonce } = unseal.seal;
   if (target.state !== 'sealed' || progress === 0) return;
@@ -193,6 +193,6 @@ async function settleEarlierProgress(run: CeremonyContext, target: PeerUnsealSta
   }
 }
 
-function wipeHeld({ held }: Attempt): void {
+function wipeHeldShares({ held }: UnsealAttempt): void {
   for (const { share } of held.splice(0)) share.bytes.wipe();
 }

@@ -72,7 +72,7 @@ export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: read
         opening.map(async (target) => {
           const timeout = target.answered === false ? LOST_RESPONSE_TIMEOUT_MS : RAFT_JOIN_TIMEOUT_MS;
           const seal = await pollSeal(run, target.peer, timeout, (one) => !one.sealed);
-          settleOpening(run, target, seal);
+          applyUnsealResult(run, target, seal);
           const left = opening.filter(({ state }) => state === 'opening');
           if (left.length > 0) update(`waiting for ${formatPeerNameList(left)}`);
         }),
@@ -80,7 +80,7 @@ export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: read
   );
 }
 
-function settleOpening(run: CeremonyContext, target: PeerUnsealState, seal: SealStatus | undefined): void {
+function applyUnsealResult(run: CeremonyContext, target: PeerUnsealState, seal: SealStatus | undefined): void {
   if (seal !== undefined) {
     target.unseal.seal = seal;
     target.state = 'unsealed';

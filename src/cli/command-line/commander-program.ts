@@ -46,11 +46,11 @@ export function buildCommanderProgram(
     .commandsGroup('Other:')
     .helpCommand('help [command...]', 'Show help for a command');
   addCommonOptions(program);
-  addNames(program, table, reader);
+  addSubcommands(program, table, reader);
   return program;
 }
 
-function addNames(parent: Program, table: Readonly<Record<string, CommandTableEntry>>, reader: ParserHooks): void {
+function addSubcommands(parent: Program, table: Readonly<Record<string, CommandTableEntry>>, reader: ParserHooks): void {
   for (const [name, { summary, group }] of Object.entries(table)) {
     const verb = parent.command(name).description(summary).commandsGroup('Commands:');
     if (group !== undefined) verb.helpGroup(`${group}:`);
@@ -58,14 +58,14 @@ function addNames(parent: Program, table: Readonly<Record<string, CommandTableEn
   parent.hook('preSubcommand', async (_, verb) => {
     const entry = table[verb.name()];
     if (entry === undefined) return;
-    if (entry.commands !== undefined) addNames(verb, entry.commands, reader);
-    if (entry.load !== undefined) describe(verb, (await entry.load()).command, reader);
+    if (entry.commands !== undefined) addSubcommands(verb, entry.commands, reader);
+    if (entry.load !== undefined) configureCommand(verb, (await entry.load()).command, reader);
     addCommonOptions(verb);
     reader.found(verb.name(), entry, verb);
   });
 }
 
-function describe(verb: Program, command: Command, reader: ParserHooks): void {
+function configureCommand(verb: Program, command: Command, reader: ParserHooks): void {
   for (const { name, optional, variadic, description } of command.arguments ?? []) {
     const inner = variadic === true ? `${name}...` : name;
     verb.argument(optional === true ? `[${inner}]` : `<${inner}>`, description);

@@ -82,7 +82,7 @@ export async function findCompletions(table: Table, words: readonly string[]): P
     const { values, files } = completeOptionValue(options[name], start);
     return { values: values.map((one) => ({ ...one, value: `--${name}=${one.value}` })), files };
   }
-  const asking = optionNamed(options, before.at(-1));
+  const asking = findOption(options, before.at(-1));
   if (asking?.value !== undefined) return completeOptionValue(asking, last);
   if (last.startsWith('-')) {
     const all = Object.entries(options).map(([name, { description }]) => ({ value: `--${name}`, description }));
@@ -98,11 +98,11 @@ export async function findCompletions(table: Table, words: readonly string[]): P
 function withoutGlobals(words: readonly string[]): string[] {
   return words.filter((word, index) => {
     if (word.startsWith('-')) return false;
-    return optionNamed(GLOBAL_OPTIONS, words[index - 1])?.value === undefined;
+    return findOption(GLOBAL_OPTIONS, words[index - 1])?.value === undefined;
   });
 }
 
-function optionNamed(options: Readonly<Record<string, OptionSpec>>, word = ''): OptionSpec | undefined {
+function findOption(options: Readonly<Record<string, OptionSpec>>, word = ''): OptionSpec | undefined {
   if (word.startsWith('--')) return Object.hasOwn(options, word.slice(2)) ? options[word.slice(2)] : undefined;
   return Object.values(options).find(({ short }) => short !== undefined && word === `-${short}`);
 }

@@ -17,12 +17,12 @@ type SafePrefixMeasure = (text: string) => number;
 const MIN_PREFIX_LENGTH = 3;
 
 /** Returns the function that measures how much of an answer is safe to show, given the expected input. */
-export function createVisibleInputLengthCheck(
+export function createSafePrefixMeasure(
   expected: ExpectedPromptInput,
   env: ShellVariables = {},
 ): SafePrefixMeasure {
-  if (expected === 'words') return plainWords;
-  if ('path' in expected) return shellPathFrom(expected.path, env);
+  if (expected === 'words') return measurePlainWords;
+  if ('path' in expected) return createShellPathMeasure(expected.path, env);
   const fits =
     'start' in expected
       ? (text: string) => text.startsWith(expected.start) || expected.start.startsWith(text)
@@ -37,8 +37,8 @@ export function maskInput(text: string, known: SafePrefixMeasure): string {
 }
 
 /** Measures the prefix of a path that leads to an existing file, read literally or as a shell would. */
-function shellPathFrom(folder: string, env: ShellVariables): SafePrefixMeasure {
-  const literal = pathFrom(folder);
+function createShellPathMeasure(folder: string, env: ShellVariables): SafePrefixMeasure {
+  const literal = createLiteralPathMeasure(folder);
   const leadsToFile = (text: string): boolean => {
     const path = expandPath(text, env);
     return path !== '' && literal(path) === path.length;
@@ -50,7 +50,7 @@ function shellPathFrom(folder: string, env: ShellVariables): SafePrefixMeasure {
 }
 
 /** Measures the prefix of a literal path that leads to an existing file or folder. */
-function pathFrom(folder: string): SafePrefixMeasure {
+function createLiteralPathMeasure(folder: string): SafePrefixMeasure {
   const listed = new Map<string, readonly string[]>();
   const namesIn = (place: string): readonly string[] => {
     let names = listed.get(place);
@@ -83,7 +83,7 @@ const DATE = /^\d{1,4}(?:[-:./]\d{0,4})+[\p{P}TZ]*$/u;
 const MAX_WORD_PART_LENGTH = 24;
 
 /** Returns the length up to the first word that could be part of a secret. */
-function plainWords(text: string): number {
+function measurePlainWords(text: string): number {
   for (const { 0: word, index } of text.matchAll(/\S+/g)) {
     const isShort = word.split(/[-./_:'’]/).every((part) => part.length <= MAX_WORD_PART_LENGTH);
     if (!(isShort && WORD.test(word)) && !DATE.test(word)) return index;
@@ -92,13 +92,13 @@ function plainWords(text: string): number {
 }
 
 const MIN_PASSWORD_LENGTH = 8;
-const WORDS_IN_IT = /\p{Lu}?\p{Ll}{3,}/gu;
+const EMBEDDED_WORDS = /\p{Lu}?\p{Ll}{3,}/gu;
 
 /** Reports whether `text` is one word of randomly mixed letters and digits, as password managers generate. */
 export function looksLikePassword(text: string): boolean {
   if (text.length < MIN_PASSWORD_LENGTH || /[\s/]/.test(text)) return false;
   if (![/\p{Lu}/u, /\p{Ll}/u, /\d/].every((one) => one.test(text))) return false;
-  return text.replaceAll(WORDS_IN_IT, '').length * 2 >= text.length;
+  return text.replaceAll(EMBEDDED_WORDS, '').length * 2 >= text.length;
 }
 
 /** Recognises answers given at hidden prompts without storing them. */
@@ -107,7 +107,7 @@ interface HiddenAnswerHistory {
   has(text: string): boolean;
 }
 
-export function createEnteredSecretHistory(): HiddenAnswerHistory {
+export function createSecretRecogniser(): HiddenAnswerHistory {
   const key = randomBytes(32);
   const seen = new Set<string>();
   const digest = (text: string): string => createHmac('sha256', key).update(text.trim()).digest('base64');

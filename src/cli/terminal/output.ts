@@ -31,7 +31,7 @@ export function isColourAllowed(stream: { readonly isTTY?: boolean }, env: Outpu
 export async function createOutput(settings: OutputSettings): Promise<CommandOutput> {
   const { format, stderr, env } = settings;
   const colour = isColourAllowed(stderr, env) && (format !== 'table' || isColourAllowed(settings.stdout, env));
-  const paint = colour ? await colours() : PLAIN;
+  const paint = colour ? await loadColours() : PLAIN;
   // Some terminals, such as serial consoles, report a width of 0. A spinner would clear lines there endlessly.
   const spinning = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
   const toYaml = format === 'yaml' ? (await import('../../core/documents/yaml.ts')).renderYaml : String;
@@ -58,7 +58,7 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
       else stdout.write(format === 'yaml' ? `---\n${toYaml(value)}` : `${JSON.stringify(value)}\n`);
     },
     progress: (title, work, { terminalOnly = false } = {}) =>
-      spinning ? spin(stderr, title, work) : plainProgress(terminalOnly ? () => undefined : say, title, work),
+      spinning ? runWithSpinner(stderr, title, work) : runWithPlainProgress(terminalOnly ? () => undefined : say, title, work),
   };
 }
 
@@ -74,7 +74,7 @@ function render(
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-async function colours(): Promise<TextColours> {
+async function loadColours(): Promise<TextColours> {
   const { Chalk } = await import('chalk');
   const chalk = new Chalk({ level: 1 });
   return {
@@ -86,7 +86,7 @@ async function colours(): Promise<TextColours> {
   };
 }
 
-async function plainProgress<T>(
+async function runWithPlainProgress<T>(
   say: (line: string) => void,
   title: string,
   work: (update: (text: string) => void) => Promise<T>,
@@ -100,7 +100,7 @@ async function plainProgress<T>(
   });
 }
 
-async function spin<T>(
+async function runWithSpinner<T>(
   stream: NodeJS.WriteStream,
   title: string,
   work: (update: (text: string) => void) => Promise<T>,

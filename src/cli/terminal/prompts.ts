@@ -8,8 +8,8 @@ import { createPasteReader, type PasteReader } from './paste-reader.ts';
 import { resolveUserEnteredPath, type ShellVariables } from './shell-path.ts';
 import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
 import {
-  createEnteredSecretHistory,
-  createVisibleInputLengthCheck,
+  createSecretRecogniser,
+  createSafePrefixMeasure,
   looksLikePassword,
   checkPromptAnswerForSecret,
   maskInput,
@@ -40,7 +40,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
   const interactive = stdin.isTTY && stderr.isTTY;
   if (interactive) ignoreClosedTerminalErrors(stdin);
   const hush = createEchoSuppressor(stdin);
-  const hidden = createEnteredSecretHistory();
+  const hidden = createSecretRecogniser();
   let pasting: PasteReader | undefined;
   let patience = 0;
 
@@ -68,7 +68,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const name = error instanceof Error ? error.name : '';
       if (name === 'AbortPromptError' && !signal.aborted) options.signal?.throwIfAborted();
       if (name === 'AbortPromptError' && late?.aborted === true && !signal.aborted) {
-        throw new QuorateError('deadline-passed', `the prompt timed out after ${inMinutes(patience)}`, {
+        throw new QuorateError('deadline-passed', `the prompt timed out after ${formatTimeout(patience)}`, {
           hint: 'Continue when the participants are present. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
         });
       }
@@ -89,7 +89,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const known = createVisibleInputLengthCheck(expected, env);
+    const known = createSafePrefixMeasure(expected, env);
     const done = final ?? (expected === 'words' ? String : (text: string) => maskInput(text, known));
     let doubted: string | undefined;
     const doubt = (text: string): string | undefined => {
@@ -246,7 +246,7 @@ function watchForInputClose(stdin: NodeJS.ReadStream): InputCloseWatcher {
   };
 }
 
-function inMinutes(milliseconds: number): string {
+function formatTimeout(milliseconds: number): string {
   const minutes = milliseconds / 60_000;
   return minutes < 1 ? `${milliseconds / 1000} s` : `${minutes} minutes`;
 }

@@ -9,9 +9,9 @@ const MAX_DIFF_CELLS = 250_000;
  * subsequence, so a moved line appears twice.
  */
 export function diffLines(before: string, after: string): readonly string[] {
-  const old = linesOf(before);
-  const fresh = linesOf(after);
-  if (old.length * fresh.length > MAX_DIFF_CELLS) return [...old.map(removed), ...fresh.map(added)];
+  const old = splitLines(before);
+  const fresh = splitLines(after);
+  if (old.length * fresh.length > MAX_DIFF_CELLS) return [...old.map(formatRemovedLine), ...fresh.map(formatAddedLine)];
   const width = fresh.length + 1;
   const longest = new Uint16Array((old.length + 1) * width);
   const at = (row: number, column: number): number => longest[row * width + column] ?? 0;
@@ -29,62 +29,62 @@ export function diffLines(before: string, after: string): readonly string[] {
       row += 1;
       column += 1;
     } else if (row < old.length && (column >= fresh.length || at(row + 1, column) >= at(row, column + 1))) {
-      lines.push(removed(old[row] ?? ''));
+      lines.push(formatRemovedLine(old[row] ?? ''));
       row += 1;
     } else {
-      lines.push(added(fresh[column] ?? ''));
+      lines.push(formatAddedLine(fresh[column] ?? ''));
       column += 1;
     }
   }
   return lines;
 }
 
-function linesOf(text: string): string[] {
+function splitLines(text: string): string[] {
   return text.trimEnd() === '' ? [] : text.trimEnd().split(/\r?\n/);
 }
 
-const removed = (line: string): string => `- ${line}`;
-const added = (line: string): string => `+ ${line}`;
+const formatRemovedLine = (line: string): string => `- ${line}`;
+const formatAddedLine = (line: string): string => `+ ${line}`;
 
 /**
  * Reports whether the value read from the server matches the value written, allowing for normalisation: durations
  * become seconds, comma-separated lists become arrays, policy lists are sorted, and defaults may be filled in.
  */
-export function writtenValueMatchesVault(written: unknown, read: unknown): boolean {
+export function valueMatchesReadBack(written: unknown, read: unknown): boolean {
   if (isDeepStrictEqual(written, read)) return true;
   if (isObject(written))
     return (
-      isObject(read) && Object.entries(written).every(([key, value]) => writtenValueMatchesVault(value, read[key]))
+      isObject(read) && Object.entries(written).every(([key, value]) => valueMatchesReadBack(value, read[key]))
     );
-  if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(asSet(written), asSet(read));
-  if (typeof written === 'string' && typeof read === 'number') return seconds(written) === read;
+  if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(toSortedList(written), toSortedList(read));
+  if (typeof written === 'string' && typeof read === 'number') return parseSeconds(written) === read;
   // Go's duration format: `72h0m0s`.
-  if (typeof read === 'string' && /^(?:(?:\d+h)?\d+m)?\d+s$/.test(read) && isPlain(written)) {
-    return seconds(String(written)) === seconds(read);
+  if (typeof read === 'string' && /^(?:(?:\d+h)?\d+m)?\d+s$/.test(read) && isPrimitive(written)) {
+    return parseSeconds(String(written)) === parseSeconds(read);
   }
-  if (isPlain(written) && isPlain(read)) return String(written).trim() === String(read).trim();
+  if (isPrimitive(written) && isPrimitive(read)) return String(written).trim() === String(read).trim();
   return false;
 }
 
 /**
- * Like `writtenValueMatchesVault`, but also allows for known field-specific normalisation (OpenBao 2.7.2, Vault
+ * Like `valueMatchesReadBack`, but also allows for known field-specific normalisation (OpenBao 2.7.2, Vault
  * 1.14.0).
  * @param fields the whole object read from the server.
  */
-export function writtenFieldMatchesVault(
+export function fieldMatchesReadBack(
   key: string,
   written: unknown,
   fields: Readonly<Record<string, unknown>>,
 ): boolean {
   const read = fields[key];
-  if (key.endsWith('_bound_cidrs')) return areSameNetworks(asSet(written), asSet(read));
+  if (key.endsWith('_bound_cidrs')) return areSameNetworks(toSortedList(written), toSortedList(read));
   if (LOWERCASED_FIELDS.has(key))
-    return writtenValueMatchesVault(members(written, toLowerCase), members(read, toLowerCase));
+    return valueMatchesReadBack(mapMembers(written, toLowerCase), mapMembers(read, toLowerCase));
   // A rate limit quota's path, which may differ by a trailing slash if it names a mount.
-  if (key === 'path') return writtenValueMatchesVault(members(written, withoutSlash), members(read, withoutSlash));
+  if (key === 'path') return valueMatchesReadBack(mapMembers(written, trimTrailingSlash), mapMembers(read, trimTrailingSlash));
   const version = key === 'type' ? /^kv-v([12])$/.exec(String(written))?.[1] : undefined;
-  if (version !== undefined) return read === 'kv' && writtenValueMatchesVault({ version }, fields['options']);
-  return writtenValueMatchesVault(written, read);
+  if (version !== undefined) return read === 'kv' && valueMatchesReadBack({ version }, fields['options']);
+  return valueMatchesReadBack(written, read);
 }
 
 /** Token role lists that the server converts to lower case. */
@@ -93,27 +93,27 @@ const LOWERCASED_FIELDS: ReadonlySet<string> = new Set([
   'allowed_entity_aliases',
 ]);
 
-const withoutSlash = (text: string): string => text.replace(/\/$/, '');
+const trimTrailingSlash = (text: string): string => text.replace(/\/$/, '');
 
 const toLowerCase = (text: string): string => text.toLowerCase();
 
 /** Applies `change` to each member of an array or comma-separated string. Returns other values unchanged. */
-function members(value: unknown, change: (text: string) => string): unknown {
+function mapMembers(value: unknown, change: (text: string) => string): unknown {
   const list: unknown = typeof value === 'string' ? value.split(',') : value;
-  return Array.isArray(list) ? list.map((one: unknown) => (isPlain(one) ? change(String(one).trim()) : one)) : value;
+  return Array.isArray(list) ? list.map((one: unknown) => (isPrimitive(one) ? change(String(one).trim()) : one)) : value;
 }
 
 /** Converts an array or comma-separated string to a sorted list. */
-function asSet(value: unknown): readonly string[] {
+function toSortedList(value: unknown): readonly string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : String(value).split(',');
-  return list.map((member) => (isPlain(member) ? String(member).trim() : JSON.stringify(member))).sort();
+  return list.map((member) => (isPrimitive(member) ? String(member).trim() : JSON.stringify(member))).sort();
 }
 
-function isPlain(value: unknown): value is string | number | boolean {
+function isPrimitive(value: unknown): value is string | number | boolean {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
 }
 
-function seconds(duration: string): number | undefined {
+function parseSeconds(duration: string): number | undefined {
   const units: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400 };
   const parts = [...duration.matchAll(/(\d+)([smhd]?)/g)];
   if (parts.map((part) => part[0]).join('') !== duration) return undefined;

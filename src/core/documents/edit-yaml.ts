@@ -19,7 +19,7 @@ function appendEntries(text: string, path: readonly string[], addition: object):
     throw new QuorateError('bug', `no YAML map or list to append to at ${path.join('.')}`);
   }
   const last = at.items.at(-1);
-  const end = endOf(isPair(last) ? (endOf(last.value) === undefined ? last.key : last.value) : last);
+  const end = getEndOffset(isPair(last) ? (getEndOffset(last.value) === undefined ? last.key : last.value) : last);
   if (at.flow === true || end === undefined) {
     const more = document.createNode(addition);
     if (isCollection(more)) for (const item of more.items) at.add(item);
@@ -52,7 +52,7 @@ export function hasYamlEntry(text: string, path: readonly string[]): boolean {
   return parse(text, { version: '1.2', schema: 'core' }).hasIn(path);
 }
 
-function endOf(node: unknown): number | undefined {
+function getEndOffset(node: unknown): number | undefined {
   if (!isNode(node)) return undefined;
   if (isMap(node) && node.items.length === 0 && node.flow !== true) return undefined;
   return node.range?.[1];

@@ -149,9 +149,9 @@ class Parser {
     const [, sign, digits = ''] = /^([+-]?)(0x[0-9a-fA-F]+|\d+)$/.exec(text) ?? [];
     if (digits === '') return Number(text);
     const value = BigInt(digits.replace(/^0(?=\d)/, '0o')) * (sign === '-' ? -1n : 1n);
-    if (!isTooLarge(value)) return exact(value);
+    if (!isTooLarge(value)) return toNumberIfSafe(value);
     this.#at -= text.length;
-    return this.#fail(TOO_LARGE);
+    return this.#fail(INT64_OVERFLOW_MESSAGE);
   }
 
   #list(depth: number): readonly HclValue[] {
@@ -247,19 +247,19 @@ class Parser {
   }
 
   #fail(message: string): never {
-    throw invalid(this.#file, `${describeLookalikeCharacter(this.#text, this.#at)}${message}`, this.#place());
+    throw createDocumentError(this.#file, `${describeLookalikeCharacter(this.#text, this.#at)}${message}`, this.#place());
   }
 }
 
-const TOO_LARGE = 'this number does not fit in 64 bits; put it in quotes if it is text';
+const INT64_OVERFLOW_MESSAGE = 'this number does not fit in 64 bits; put it in quotes if it is text';
 const isTooLarge = (value: bigint): boolean => value < MIN_INT64 || value > MAX_INT64;
 
-function exact(value: bigint): number | bigint {
+function toNumberIfSafe(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
-function invalid(
+function createDocumentError(
   file: string,
   message: string,
   place?: { readonly line: number; readonly column: number },
@@ -272,25 +272,25 @@ function parseJson(text: string, file: string): HclObject {
   let value: unknown;
   try {
     value = JSON.parse(text, (_key, one: unknown, context?: { readonly source?: string }) =>
-      typeof one === 'number' && /^-?\d+$/.test(context?.source ?? '') ? exact(BigInt(context?.source ?? '')) : one,
+      typeof one === 'number' && /^-?\d+$/.test(context?.source ?? '') ? toNumberIfSafe(BigInt(context?.source ?? '')) : one,
     );
   } catch {
     // The JSON.parse error quotes the input, so it is dropped.
-    throw invalid(file, 'the file starts with { but is not valid JSON');
+    throw createDocumentError(file, 'the file starts with { but is not valid JSON');
   }
   return fromJson(value as Record<string, unknown>, file, 0);
 }
 
 function fromJson(value: Record<string, unknown>, file: string, depth: number): HclObject {
-  if (depth > MAX_NESTING_DEPTH) throw invalid(file, 'nested too deeply');
+  if (depth > MAX_NESTING_DEPTH) throw createDocumentError(file, 'nested too deeply');
   const convert = (one: unknown): HclValue => {
     if (typeof one === 'string' || typeof one === 'number' || typeof one === 'boolean') return one;
     if (typeof one === 'bigint') {
-      if (isTooLarge(one)) throw invalid(file, TOO_LARGE);
+      if (isTooLarge(one)) throw createDocumentError(file, INT64_OVERFLOW_MESSAGE);
       return one;
     }
     if (Array.isArray(one)) return one.map(convert);
-    if (one === null || typeof one !== 'object') throw invalid(file, 'null is not allowed');
+    if (one === null || typeof one !== 'object') throw createDocumentError(file, 'null is not allowed');
     return fromJson(one as Record<string, unknown>, file, depth + 1);
   };
   return {

@@ -18,7 +18,7 @@ function isMissingKey(issue: SchemaIssue): boolean {
   return last?.origin === 'key' && !isUnknownKey(issue) && !Object.hasOwn(last.input as object, last.key as string);
 }
 
-const EXPECTED: Readonly<Record<string, string>> = {
+const EXPECTED_TYPE_MESSAGES: Readonly<Record<string, string>> = {
   string: 'expected text',
   number: 'expected a number',
   boolean: 'expected true or false',
@@ -41,7 +41,7 @@ export function describeSchemaIssue(issue: SchemaIssue): string {
   const subject = typeof last === 'string' ? `${quoteKeyForMessage(last)}: ` : '';
   const isStandard = issue.message.startsWith('Invalid ') && issue.message.endsWith(`eceived ${issue.received}`);
   if (!isStandard) return `${subject}${issue.message}`;
-  const words = EXPECTED[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
+  const words = EXPECTED_TYPE_MESSAGES[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
   return `${subject}${words}${suggestTypeFix(issue)}`;
 }
 
@@ -103,14 +103,14 @@ interface LookalikeRule {
   readonly message: string;
 }
 
-const BLANK = UNICODE_SPACES.source;
+const UNICODE_SPACE_SOURCE = UNICODE_SPACES.source;
 const QUOTES = '[\u2018-\u201f\u00ab\u00bb\u300c\uff02]';
 const KEY = String.raw`(?:^|[{,])[ ]*(?:-[ ]+)*["']?[A-Za-z_][\w.-]*["']?`;
 
 /** Lookalikes of YAML syntax characters, as produced by word processors, web pages and other keyboard layouts. */
 const LOOKALIKE_RULES: readonly LookalikeRule[] = [
-  { pattern: new RegExp(`^ *(${BLANK})`), message: 'is not a regular space: indent with spaces' },
-  { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is not a regular space: replace it with one' },
+  { pattern: new RegExp(`^ *(${UNICODE_SPACE_SOURCE})`), message: 'is not a regular space: indent with spaces' },
+  { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${UNICODE_SPACE_SOURCE})`), message: 'is not a regular space: replace it with one' },
   {
     pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`),
     message: 'looks like a colon: replace it with an ASCII colon and a space',
@@ -123,7 +123,7 @@ const LOOKALIKE_RULES: readonly LookalikeRule[] = [
 ];
 
 /** Matches `shares:5` and `shares = 5`, but not a URL in a list. */
-const WITHOUT_BLANK = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
+const BAD_KEY_SEPARATOR = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
 
 /**
  * Replaces the errors on a line with their cause if the line contains a lookalike of a YAML syntax character. Only
@@ -156,7 +156,7 @@ function findLookalikeError(text: string, line: number): DocumentIssue | undefin
       column: found.index + found[0].lastIndexOf(character) + 1,
     };
   }
-  const sign = WITHOUT_BLANK.exec(text);
+  const sign = BAD_KEY_SEPARATOR.exec(text);
   if (sign === null) return undefined;
   return { message: 'separate a key from its value with a colon and a space', line, column: sign[0].length };
 }

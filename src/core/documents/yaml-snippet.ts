@@ -28,7 +28,7 @@ export function buildYamlSnippet(
     };
   };
   const existing = findRange(entry, key, text);
-  const [start] = rangeOf(entry.items[0]?.key);
+  const [start] = getNodeRange(entry.items[0]?.key);
 
   if (entry.flow === true) {
     const members = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
@@ -52,10 +52,10 @@ function findRange({ items }: YAMLMap, name: string, text: string): readonly [nu
   if (pair === undefined) return undefined;
   // A block's own range includes the comments that follow it.
   const last = isMap(pair.value) && pair.value.flow !== true ? pair.value.items.at(-1)?.value : pair.value;
-  return [rangeOf(pair.key)[0], text.slice(0, rangeOf(last)[1]).trimEnd().length];
+  return [getNodeRange(pair.key)[0], text.slice(0, getNodeRange(last)[1]).trimEnd().length];
 }
 
-function rangeOf(node: unknown): readonly [number, number, number] {
+function getNodeRange(node: unknown): readonly [number, number, number] {
   if (isNode(node) && node.range !== null && node.range !== undefined) return node.range;
   throw new QuorateError('bug', 'a parsed YAML node has no position');
 }

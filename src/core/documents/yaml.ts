@@ -21,7 +21,7 @@ const MAX_ERRORS = 100;
 /**
  * Control characters, and characters that disguise text: bidirectional controls, line and paragraph separators, BOM.
  */
-const DECEPTIVE = /[^\P{Cc}\t\n\r]|[\u200e\u200f\u202a-\u202e\u2066-\u2069\u2028\u2029\ufeff]|\p{Cs}/u;
+const DECEPTIVE_CHARACTER = /[^\P{Cc}\t\n\r]|[\u200e\u200f\u202a-\u202e\u2066-\u2069\u2028\u2029\ufeff]|\p{Cs}/u;
 const PLAIN_NUMBER = /^-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?$/;
 
 interface SourcePosition {
@@ -49,19 +49,19 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   };
   if (text.length > MAX_DOCUMENT_BYTES || Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
     fault(`larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`);
-    throw invalid(options.file, faults);
+    throw createDocumentError(options.file, faults);
   }
-  findDeceptive(text, fault);
+  reportDeceptiveCharacters(text, fault);
   const fence = /^\s*(?=```)/.exec(text)?.[0];
   if (fence !== undefined)
     fault('remove the Markdown code fence lines (```)', { line: fence.split('\n').length, column: 1 });
-  if (faults.length > 0) throw invalid(options.file, faults);
+  if (faults.length > 0) throw createDocumentError(options.file, faults);
 
   const lines = new LineCounter();
-  const document = compose(text, lines);
+  const document = tryParseDocument(text, lines);
   if (document === undefined) {
     fault('nested too deeply');
-    throw invalid(options.file, faults);
+    throw createDocumentError(options.file, faults);
   }
   const placeAt = (offset: number | undefined): SourcePosition | undefined => {
     if (offset === undefined) return undefined;
@@ -73,20 +73,20 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   const tabs = errors.filter(({ code }) => code === 'TAB_AS_INDENT');
   for (const error of tabs.length > 0 ? tabs : errors)
     fault(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
-  if (tabs.length > 0) throw invalid(options.file, faults);
+  if (tabs.length > 0) throw createDocumentError(options.file, faults);
   const { directives } = document;
   if (directives.yaml.explicit === true || Object.keys(directives.tags).length > 1)
     fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
   const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
-  inspect(document.contents, 0, place, fault);
+  inspectNode(document.contents, 0, place, fault);
   // A document with syntax errors cannot be validated against the schema.
-  if (faults.length > 0) throw invalid(options.file, explainLookalikeCharacterErrors(text, faults));
+  if (faults.length > 0) throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, faults));
 
-  const checked = check(schema, document.toJS({ maxAliasCount: 0 }));
+  const checked = validateSchema(schema, document.toJS({ maxAliasCount: 0 }));
   if (checked.issues === undefined) return checked.output;
   for (const issue of checked.issues)
-    fault(describeSchemaIssue(issue), place(locate(document.contents, issue)) ?? { line: 1, column: 1 });
-  throw invalid(options.file, explainLookalikeCharacterErrors(text, faults));
+    fault(describeSchemaIssue(issue), place(findIssueNode(document.contents, issue)) ?? { line: 1, column: 1 });
+  throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, faults));
 }
 
 /**
@@ -98,18 +98,18 @@ export function renderYaml(value: unknown, options: { readonly comment?: string 
   const document = new Document(value, { aliasDuplicateObjects: false, version: '1.2', compat: 'yaml-1.1' });
   visit(document, {
     Scalar: (_, node) => {
-      if (typeof node.value === 'string' && DECEPTIVE.test(node.value)) node.type = 'QUOTE_DOUBLE';
+      if (typeof node.value === 'string' && DECEPTIVE_CHARACTER.test(node.value)) node.type = 'QUOTE_DOUBLE';
     },
   });
   const body = document
     .toString({ lineWidth: 0 })
-    .replace(new RegExp(DECEPTIVE, 'gu'), (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+    .replace(new RegExp(DECEPTIVE_CHARACTER, 'gu'), (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
   if (options.comment === undefined) return body;
   const comment = options.comment.split('\n').map((line) => `# ${line}`.trimEnd());
   return `${comment.join('\n')}\n${body}`;
 }
 
-function compose(text: string, lineCounter: LineCounter): Document.Parsed | undefined {
+function tryParseDocument(text: string, lineCounter: LineCounter): Document.Parsed | undefined {
   try {
     return parse(text, {
       lineCounter,
@@ -130,11 +130,11 @@ function compose(text: string, lineCounter: LineCounter): Document.Parsed | unde
   }
 }
 
-function findDeceptive(text: string, fault: (message: string, place: SourcePosition) => void): void {
-  if (!DECEPTIVE.test(text)) return;
+function reportDeceptiveCharacters(text: string, fault: (message: string, place: SourcePosition) => void): void {
+  if (!DECEPTIVE_CHARACTER.test(text)) return;
   let reported = 0;
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
-    const match = DECEPTIVE.exec(line);
+    const match = DECEPTIVE_CHARACTER.exec(line);
     if (match === null || reported >= MAX_ERRORS) continue;
     reported += 1;
     fault(`the invisible character ${describeCharacter(match[0])} is not allowed`, {
@@ -145,7 +145,7 @@ function findDeceptive(text: string, fault: (message: string, place: SourcePosit
 }
 
 /** Reports YAML features that quorate does not allow. */
-function inspect(
+function inspectNode(
   node: unknown,
   depth: number,
   place: (node: unknown) => SourcePosition | undefined,
@@ -165,7 +165,7 @@ function inspect(
   if (isScalar(node)) {
     inspectScalar(node.value, node.source, place(node), fault);
   } else if (isSeq(node)) {
-    for (const item of node.items) inspect(item, depth + 1, place, fault);
+    for (const item of node.items) inspectNode(item, depth + 1, place, fault);
   } else if (isMap(node)) {
     const seen = new Map<string, number | undefined>();
     for (const pair of node.items) inspectPair(pair, seen, depth, place, fault);
@@ -190,9 +190,9 @@ function inspectPair(
     else if (seen.has(key))
       fault(`${quoteKeyForMessage(key)} is set twice, first on line ${String(seen.get(key))}`, at);
     seen.set(key, at?.line);
-    inspect(pair.key, depth + 1, place, fault);
+    inspectNode(pair.key, depth + 1, place, fault);
   }
-  inspect(pair.value, depth + 1, place, fault);
+  inspectNode(pair.value, depth + 1, place, fault);
 }
 
 function inspectScalar(
@@ -201,7 +201,7 @@ function inspectScalar(
   at: SourcePosition | undefined,
   fault: (message: string, place?: SourcePosition) => void,
 ): void {
-  if (typeof value === 'string' && DECEPTIVE.test(value)) fault('escaped control characters are not allowed', at);
+  if (typeof value === 'string' && DECEPTIVE_CHARACTER.test(value)) fault('escaped control characters are not allowed', at);
   if (typeof value !== 'number') return;
   if (!PLAIN_NUMBER.test(source ?? '')) fault(describeInvalidNumber(source ?? ''), at);
   else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)
@@ -212,7 +212,7 @@ function inspectScalar(
  * Collects every schema issue. valibot reports one unknown key per map at a time, so each is removed from `value` and
  * the rest is validated again.
  */
-function check<S extends v.GenericSchema>(
+function validateSchema<S extends v.GenericSchema>(
   schema: S,
   value: unknown,
 ): { readonly output: v.InferOutput<S>; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] } {
@@ -233,7 +233,7 @@ function check<S extends v.GenericSchema>(
 }
 
 /** Returns the node that an issue refers to: the key itself if it is unknown, its map if it is missing. */
-function locate(contents: unknown, issue: SchemaIssue): unknown {
+function findIssueNode(contents: unknown, issue: SchemaIssue): unknown {
   let node = contents;
   const path = issue.path ?? [];
   for (const [index, item] of path.entries()) {
@@ -250,7 +250,7 @@ function locate(contents: unknown, issue: SchemaIssue): unknown {
   return node;
 }
 
-function invalid(file: string, faults: readonly DocumentIssue[]): QuorateError {
+function createDocumentError(file: string, faults: readonly DocumentIssue[]): QuorateError {
   const sorted = faults
     .toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0))
     .slice(0, MAX_ERRORS);

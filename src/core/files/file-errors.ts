@@ -17,7 +17,7 @@ const ERRNO_MESSAGES: Readonly<Record<string, readonly [message: string, hint: s
   EMFILE: ['too many files are open', 'Raise the limit: ulimit -n.'],
   EIO: ['input/output error', 'Check the system log for disk errors.'],
 };
-const OWN_CODES = ['ENOENT', 'ENOTDIR', 'EEXIST'];
+const SPECIAL_CASE_CODES = ['ENOENT', 'ENOTDIR', 'EEXIST'];
 
 /** Reports whether an error is a known file system error rather than a bug in quorate. */
 export function isFileSystemError(error: unknown): error is NodeJS.ErrnoException {
@@ -26,12 +26,12 @@ export function isFileSystemError(error: unknown): error is NodeJS.ErrnoExceptio
     error instanceof Error &&
     typeof syscall === 'string' &&
     code !== undefined &&
-    (Object.hasOwn(ERRNO_MESSAGES, code) || OWN_CODES.includes(code))
+    (Object.hasOwn(ERRNO_MESSAGES, code) || SPECIAL_CASE_CODES.includes(code))
   );
 }
 
 /** The error codes that occur when file content is passed in place of a path. */
-const NOT_THERE = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
+const INVALID_PATH_CODES = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
 
 /**
  * Converts a file system error to a QuorateError. The message has only the path and the kind of error, never file
@@ -40,7 +40,7 @@ const NOT_THERE = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
 export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-  const content = NOT_THERE.includes(code) ? detectFileContentGivenAsPath(path) : undefined;
+  const content = INVALID_PATH_CODES.includes(code) ? detectFileContentGivenAsPath(path) : undefined;
   if (content !== undefined) return createFileContentGivenAsPathError(content);
   switch (code) {
     case 'ENOENT':

@@ -31,7 +31,7 @@ export async function withFileLock<T>(
       throw toFileError(own, error);
     });
     try {
-      if (!(await anotherHolds(lock, own))) return await work();
+      if (!(await isHeldByAnother(lock, own))) return await work();
     } finally {
       await promises.unlink(own).catch(() => undefined);
     }
@@ -58,7 +58,7 @@ export async function readLockState(lock: string): Promise<'free' | 'held' | 'cu
   return cutOff === true ? 'cut off' : 'free';
 }
 
-async function anotherHolds(lock: string, own: string): Promise<boolean> {
+async function isHeldByAnother(lock: string, own: string): Promise<boolean> {
   const folder = dirname(lock);
   let found = false;
   for (const name of await promises.readdir(folder)) {

@@ -17,9 +17,9 @@ import { toFileError, isFileSystemError } from './file-errors.ts';
 import { Secret } from '../secret.ts';
 import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text-encoding.ts';
 
-const OWNER_ONLY = 0o600;
-const OTHERS = 0o077;
-const WORLD = 0o007;
+const OWNER_ONLY_MODE = 0o600;
+const GROUP_AND_WORLD_BITS = 0o077;
+const WORLD_BITS = 0o007;
 
 /** Syncs a folder's entries to disk. A new file survives a power cut only after this. */
 export async function syncFolder(folder: string): Promise<void> {
@@ -38,7 +38,7 @@ export async function syncFolder(folder: string): Promise<void> {
  */
 export async function createNewFile(path: string): Promise<FileHandle> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-  const handle = await promises.open(path, flags, OWNER_ONLY).catch((error: unknown) => {
+  const handle = await promises.open(path, flags, OWNER_ONLY_MODE).catch((error: unknown) => {
     throw toFileError(path, error);
   });
   await syncFolder(dirname(path));
@@ -121,7 +121,7 @@ function temporarySiblingPath(path: string): string {
  * @throws QuorateError `file-missing`, or `file-invalid` (too large, unreadable, a folder).
  */
 export async function readFileWithLimit(path: string, limit = 1 << 20): Promise<Uint8Array> {
-  return readWhole(path, limit, () => undefined);
+  return readCheckedFile(path, limit, () => undefined);
 }
 
 /**
@@ -167,14 +167,14 @@ export async function readSecretFile(
   path: string,
   { limit = MAX_SECRET_BYTES, form = 'text', allowsGroupRead = false }: SecretReadOptions = {},
 ): Promise<Secret> {
-  const bytes = await readWhole(path, limit, ({ mode }) => {
-    const forbidden = isCredential(path) ? WORLD : allowsGroupRead ? OTHERS & ~constants.S_IRGRP : OTHERS;
+  const bytes = await readCheckedFile(path, limit, ({ mode }) => {
+    const forbidden = isSystemdCredential(path) ? WORLD_BITS : allowsGroupRead ? GROUP_AND_WORLD_BITS & ~constants.S_IRGRP : GROUP_AND_WORLD_BITS;
     if ((mode & forbidden) === 0) return;
     throw new QuorateError('file-mode', `${path} can be read by others (mode ${(mode & 0o777).toString(8)})`, {
       hint: `Run chmod 600 ${path}, and treat the secret in it as compromised.`,
     });
   }).catch((error: unknown) => {
-    if (!isQuorateError(error, 'file-missing') || isPlainlyPath(path)) throw error;
+    if (!isQuorateError(error, 'file-missing') || isClearlyPath(path)) throw error;
     throw new QuorateError('file-missing', 'the specified secret file does not exist', {
       hint: 'Pass the path of the file that contains the secret. The name is not shown, because it may be the secret itself.',
     });
@@ -190,7 +190,7 @@ export async function readSecretFile(
  * Reports whether a missing path is clearly a path, rather than a password or PIN passed by mistake: it is outside the
  * working folder, goes through an existing folder, or has a file extension.
  */
-function isPlainlyPath(path: string): boolean {
+function isClearlyPath(path: string): boolean {
   const [first = '', ...others] = relative(process.cwd(), path).split(sep);
   return first === '..' || (others.length > 0 && existsSync(first)) || /^\.[a-z]{2,12}$/.test(extname(path));
 }
@@ -199,7 +199,7 @@ function isPlainlyPath(path: string): boolean {
  * Reports whether `path` is a systemd credential (systemd.exec(5)), whose ACL for the unit's user appears as group
  * permissions.
  */
-function isCredential(path: string): boolean {
+function isSystemdCredential(path: string): boolean {
   const folder = process.env['CREDENTIALS_DIRECTORY'] ?? '';
   return folder !== '' && dirname(path) === folder;
 }
@@ -228,7 +228,7 @@ export async function readSecretDescriptor(
       if (bytesRead === 0) break;
       length += bytesRead;
     }
-    bytes = takeFrom(buffer, length, name, limit);
+    bytes = copyAndWipe(buffer, length, name, limit);
     return decodeSecret(bytes, name, form);
   } catch (error) {
     throw toFileError(name, error);
@@ -239,12 +239,12 @@ export async function readSecretDescriptor(
 }
 
 /** Reads a whole file. `check` is called with its status first, and may throw. */
-async function readWhole(path: string, limit: number, check: (stat: Stats) => void): Promise<Uint8Array> {
+async function readCheckedFile(path: string, limit: number, check: (stat: Stats) => void): Promise<Uint8Array> {
   // Regular files are read synchronously, which is much faster. Pipes are not, because waiting would block the process.
   try {
     const found = statSync(path);
     // Kernel-generated files report a size of 0.
-    if (found.isFile() && found.size > 0) return readFileNow(path, limit, check);
+    if (found.isFile() && found.size > 0) return readRegularFileSync(path, limit, check);
   } catch (error) {
     throw toFileError(path, error);
   }
@@ -265,14 +265,14 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
       if (bytesRead === 0) break;
       length += bytesRead;
     }
-    return takeFrom(buffer, length, path, limit);
+    return copyAndWipe(buffer, length, path, limit);
   } finally {
     // A pipe that `check` rejected stays open: its content may still be read as an encrypted message.
     if (!openPipeHandlesByPath.has(path)) await handle.close();
   }
 }
 
-function readFileNow(path: string, limit: number, check: (stat: Stats) => void): Uint8Array {
+function readRegularFileSync(path: string, limit: number, check: (stat: Stats) => void): Uint8Array {
   const descriptor = openSync(path, 'r');
   try {
     const stat = fstatSync(descriptor);
@@ -290,14 +290,14 @@ function readFileNow(path: string, limit: number, check: (stat: Stats) => void):
         hint: 'Run the command again.',
       });
     }
-    return takeFrom(buffer, length, path, limit);
+    return copyAndWipe(buffer, length, path, limit);
   } finally {
     closeSync(descriptor);
   }
 }
 
 /** Copies the first `length` bytes and wipes the buffer. The buffer has one spare byte, to detect oversized input. */
-function takeFrom(buffer: Buffer, length: number, path: string, limit: number): Uint8Array {
+function copyAndWipe(buffer: Buffer, length: number, path: string, limit: number): Uint8Array {
   try {
     if (length <= limit) return Uint8Array.from(buffer.subarray(0, length));
     throw new QuorateError('file-invalid', `${path} is larger than ${limit} bytes`);

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 
 /** One `-----BEGIN PGP ...-----` block, normalised so that any armour parser accepts it. */
-interface Block {
+interface ArmouredBlock {
   /** `MESSAGE`, `PUBLIC KEY BLOCK`. */
   readonly kind: string;
   readonly text: string;
@@ -27,9 +27,9 @@ export function isBinaryPgp(input: Uint8Array): boolean {
  * Finds the armoured blocks in a text, tolerating changes by mail clients and web pages: quoting, Unicode spaces, and
  * extra or missing blank lines. Ignores blocks without an END line.
  */
-export function findArmouredBlocks(text: string): readonly Block[] {
+export function findArmouredBlocks(text: string): readonly ArmouredBlock[] {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>|\s]*(?:- (?=-----))?/, '').trimEnd());
-  const blocks: Block[] = [];
+  const blocks: ArmouredBlock[] = [];
   for (const [start, line] of lines.entries()) {
     const [, kind] = BEGIN.exec(line) ?? [];
     if (kind === undefined) continue;

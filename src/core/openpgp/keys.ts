@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000;
 const MIN_RSA_BITS = 2048;
 const V4 = 4;
 /** Key flags of RFC 9580, section 5.2.3.29: encrypt communications, encrypt storage. */
-const MAY_ENCRYPT = 0x0c;
+const ENCRYPT_KEY_FLAGS = 0x0c;
 
 /**
  * The curves supported by all of the servers' library (go-crypto), GnuPG 2.2, smart cards and openpgp.js (which needs
@@ -44,12 +44,12 @@ async function checkPublicKey(input: Uint8Array, options: PgpKeyCheckOptions): P
   const fingerprint = key.getFingerprint().toUpperCase();
   checkPrimary(key);
   await assertKeyIsValid(key, options.now);
-  const usable = await usableParts(key, options.now);
+  const usable = await findUsableParts(key, options.now);
   const algorithm = readEncryptionAlgorithm(usable.encryption);
   const expires = await earliestExpiry(key, usable.encryption, options.now);
   checkValidity(expires, options);
 
-  const binary = minimalKey(key, usable);
+  const binary = serialiseMinimalKey(key, usable);
   await trialEncrypt(binary, fingerprint, options.now);
   return {
     fingerprint,
@@ -70,7 +70,7 @@ export async function readPublicKey(input: Uint8Array): Promise<Key> {
   });
   const [key] = keys;
   if (key === undefined) throw notKey;
-  if (keys.length > 1) throw severalKeys();
+  if (keys.length > 1) throw createMultipleKeysError();
   if (key.isPrivate()) {
     throw new QuorateError('key-unusable', 'the file contains an OpenPGP secret key, not a public key', {
       hint: 'Delete this file, treat the key as compromised if others could read the file, and export the public key instead.',
@@ -88,13 +88,13 @@ async function parsePgpKeys(input: Uint8Array): Promise<Key[]> {
   const text = decodeTextLeniently(input);
   const [block, ...others] = findArmouredBlocks(text).filter(({ kind }) => kind.endsWith('KEY BLOCK'));
   // The library would read the first block and silently ignore the others.
-  if (others.length > 0) throw severalKeys();
+  if (others.length > 0) throw createMultipleKeysError();
   if (block !== undefined) return readKeys({ armoredKeys: block.text });
   const bytes = decodeBase64OrHex(text);
   return bytes === undefined || bytes.length === 0 ? [] : parsePgpKeys(bytes);
 }
 
-function severalKeys(): QuorateError {
+function createMultipleKeysError(): QuorateError {
   return new QuorateError('key-unusable', 'the file contains more than one key', {
     hint: 'Export a single key by its full fingerprint: `gpg --armor --export FINGERPRINT`.',
   });
@@ -103,28 +103,28 @@ function severalKeys(): QuorateError {
 function checkPrimary(key: Key): void {
   const { version } = key.keyPacket;
   if (version !== V4) {
-    throw unusable(`servers and smart cards do not support its format (version ${version})`);
+    throw createUnusableKeyError(`servers and smart cards do not support its format (version ${version})`);
   }
   const { algorithm, bits, curve } = key.getAlgorithmInfo();
   if (!PRIMARY_ALGORITHMS.has(algorithm) || !PRIMARY_CURVES.has(curve))
-    throw unusable(`its primary key algorithm (${curve ?? algorithm}) is not supported`);
+    throw createUnusableKeyError(`its primary key algorithm (${curve ?? algorithm}) is not supported`);
   checkBits(bits);
 }
 
 function checkBits(bits: number | undefined): void {
   if (bits === undefined || bits >= MIN_RSA_BITS) return;
-  throw unusable(`its RSA key has ${bits} bits, fewer than ${MIN_RSA_BITS}`);
+  throw createUnusableKeyError(`its RSA key has ${bits} bits, fewer than ${MIN_RSA_BITS}`);
 }
 
 async function assertKeyIsValid(key: Key, now: Date): Promise<void> {
-  if (await key.isRevoked(undefined, undefined, now)) throw unusable('it is revoked');
-  if (key.getCreationTime() > now) throw unusable('its creation time is in the future; check the clocks');
+  if (await key.isRevoked(undefined, undefined, now)) throw createUnusableKeyError('it is revoked');
+  if (key.getCreationTime() > now) throw createUnusableKeyError('its creation time is in the future; check the clocks');
   const expiry = await key.getExpirationTime();
-  if (expiry instanceof Date && expiry <= now) throw unusable(`it expired on ${expiry.toISOString().slice(0, 10)}`);
+  if (expiry instanceof Date && expiry <= now) throw createUnusableKeyError(`it expired on ${expiry.toISOString().slice(0, 10)}`);
   try {
     await key.verifyPrimaryKey(now);
   } catch {
-    throw unusable('none of its user IDs has a valid self-signature');
+    throw createUnusableKeyError('none of its user IDs has a valid self-signature');
   }
 }
 
@@ -134,34 +134,34 @@ interface UsableParts {
   readonly user: Awaited<ReturnType<Key['getPrimaryUser']>>;
 }
 
-async function usableParts(key: Key, now: Date): Promise<UsableParts> {
+async function findUsableParts(key: Key, now: Date): Promise<UsableParts> {
   let encryption: Key | Subkey;
   try {
     encryption = await key.getEncryptionKey(undefined, now);
   } catch {
-    throw await whyNotEncrypt(key, now);
+    throw await diagnoseEncryptionKey(key, now);
   }
   const user = await key.getPrimaryUser(now);
-  if (user.user.userID === null) throw unusable('its primary user ID is a photo');
+  if (user.user.userID === null) throw createUnusableKeyError('its primary user ID is a photo');
   if (!('mainKey' in encryption)) return { encryption, subkey: undefined, user };
   return { encryption, subkey: { key: encryption, binding: await encryption.verify(now) }, user };
 }
 
-async function whyNotEncrypt(key: Key, now: Date): Promise<QuorateError> {
+async function diagnoseEncryptionKey(key: Key, now: Date): Promise<QuorateError> {
   const flagged = key.subkeys.filter((subkey) =>
-    subkey.bindingSignatures.some(({ keyFlags }) => ((keyFlags?.[0] ?? 0) & MAY_ENCRYPT) !== 0),
+    subkey.bindingSignatures.some(({ keyFlags }) => ((keyFlags?.[0] ?? 0) & ENCRYPT_KEY_FLAGS) !== 0),
   );
-  if (flagged.length === 0) return unusable('it can only sign: it has no encryption key');
+  if (flagged.length === 0) return createUnusableKeyError('it can only sign: it has no encryption key');
   for (const subkey of flagged) {
     const { bits } = subkey.getAlgorithmInfo();
-    if (bits !== undefined && bits < MIN_RSA_BITS) return unusable(`its RSA encryption key has ${bits} bits`);
+    if (bits !== undefined && bits < MIN_RSA_BITS) return createUnusableKeyError(`its RSA encryption key has ${bits} bits`);
     const [binding] = subkey.bindingSignatures;
     if (binding !== undefined && (await subkey.isRevoked(binding, subkey.keyPacket, now)))
-      return unusable('its encryption key is revoked');
+      return createUnusableKeyError('its encryption key is revoked');
     const expiry = await subkey.getExpirationTime(now);
-    if (expiry === null || (expiry instanceof Date && expiry <= now)) return unusable('its encryption key has expired');
+    if (expiry === null || (expiry instanceof Date && expiry <= now)) return createUnusableKeyError('its encryption key has expired');
   }
-  return unusable('its encryption key algorithm is not supported');
+  return createUnusableKeyError('its encryption key algorithm is not supported');
 }
 
 function readEncryptionAlgorithm(encryption: Key | Subkey): string {
@@ -171,7 +171,7 @@ function readEncryptionAlgorithm(encryption: Key | Subkey): string {
     return `rsa${bits ?? 0}`;
   }
   const name = algorithm === 'ecdh' && curve !== undefined ? CURVES[curve] : undefined;
-  if (name === undefined) throw unusable(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
+  if (name === undefined) throw createUnusableKeyError(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
   return name;
 }
 
@@ -198,7 +198,7 @@ function checkValidity(expires: Date | null, { now, minimumValidityDays }: PgpKe
  * Serialises only the primary key, one user ID and the checked encryption key, so that the server cannot pick an
  * untested subkey. The fingerprint is unchanged.
  */
-function minimalKey(key: Key, { subkey, user }: UsableParts): Uint8Array {
+function serialiseMinimalKey(key: Key, { subkey, user }: UsableParts): Uint8Array {
   const packets = new PacketList<AnyPacket>();
   packets.push(key.keyPacket);
   if (user.user.userID !== null) packets.push(user.user.userID);
@@ -217,10 +217,10 @@ async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date)
   } catch {
     // Every identifiable cause was checked earlier, so report a generic failure.
   }
-  throw unusable('a test encryption failed');
+  throw createUnusableKeyError('a test encryption failed');
 }
 
-function unusable(why: string): QuorateError {
+function createUnusableKeyError(why: string): QuorateError {
   return new QuorateError('key-unusable', `the key cannot be used: ${why}`, {
     hint: "Ask the key's owner to export a valid key that can encrypt. To create one: `gpg --quick-generate-key NAME future-default default 3y`.",
   });

@@ -13,19 +13,19 @@ const ENCODED_MESSAGE_PATTERN = /[A-Za-z0-9+/_-]{80,}={0,2}/g;
  * @throws QuorateError `share-undecryptable` for any other input.
  */
 export function decodePgpMessage(input: Uint8Array): Uint8Array {
-  if (isBinaryPgp(input)) return encrypted(Uint8Array.from(input));
+  if (isBinaryPgp(input)) return requireEncryptedMessage(Uint8Array.from(input));
   const text = decodeTextLeniently(input);
   const blocks = findArmouredBlocks(text);
   const messages = blocks.filter(({ kind }) => kind === 'MESSAGE');
   const [message] = messages;
   if (messages.length > 1) throw new MultipleMessagesError(messages.length);
-  if (message !== undefined) return encrypted(decodeBase64OrHex(message.body) ?? refuseDamaged());
-  if (text.includes(BEGIN)) throw refuse('the OpenPGP message is truncated: its END line is missing');
-  if (text.includes('-----BEGIN')) throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
+  if (message !== undefined) return requireEncryptedMessage(decodeBase64OrHex(message.body) ?? throwDamagedMessage());
+  if (text.includes(BEGIN)) throw createUndecryptableError('the OpenPGP message is truncated: its END line is missing');
+  if (text.includes('-----BEGIN')) throw createUndecryptableError('the input is an armoured block, but not an encrypted OpenPGP message');
   const bytes = decodeBase64OrHex(text);
   // A Kubernetes Secret adds another layer of base64.
-  if (bytes !== undefined) return isBinaryPgp(bytes) || !isText(bytes) ? encrypted(bytes) : decodePgpMessage(bytes);
-  return onlyRun(text);
+  if (bytes !== undefined) return isBinaryPgp(bytes) || !isText(bytes) ? requireEncryptedMessage(bytes) : decodePgpMessage(bytes);
+  return extractEmbeddedMessage(text);
 }
 
 const BEGIN = '-----BEGIN PGP MESSAGE-----';
@@ -45,14 +45,14 @@ export function isPgpMessage(input: Uint8Array): boolean {
 }
 
 /** Extracts the only message from labelled text or JSON, where it may appear in two encodings. */
-function onlyRun(text: string): Uint8Array {
+function extractEmbeddedMessage(text: string): Uint8Array {
   const found = new Map<string, Uint8Array>();
   for (const [run] of text.matchAll(ENCODED_MESSAGE_PATTERN)) {
     const bytes = decodeBase64OrHex(run);
     if (bytes !== undefined && isMessage(bytes)) found.set(Buffer.from(bytes).toString('hex'), bytes);
   }
   const [only, ...others] = found.values();
-  if (only === undefined) throw refuse('the input is not an OpenPGP message');
+  if (only === undefined) throw createUndecryptableError('the input is not an OpenPGP message');
   if (others.length > 0) throw new MultipleMessagesError(found.size);
   return only;
 }
@@ -68,16 +68,16 @@ function readPacketTag([first = 0]: Uint8Array): number {
   return (first & 0xc0) === 0xc0 ? first & 0x3f : (first & 0x3c) >> 2;
 }
 
-function encrypted(bytes: Uint8Array): Uint8Array {
+function requireEncryptedMessage(bytes: Uint8Array): Uint8Array {
   if (isMessage(bytes)) return bytes;
   const isKey = (bytes[0] ?? 0) >= 0x80 && [5, 6, 7, 14].includes(readPacketTag(bytes));
-  throw refuse(
+  throw createUndecryptableError(
     isKey ? 'the input is an OpenPGP key, not an encrypted message' : 'the input is not an encrypted OpenPGP message',
   );
 }
 
-function refuseDamaged(): never {
-  throw refuse('the OpenPGP message is damaged');
+function throwDamagedMessage(): never {
+  throw createUndecryptableError('the OpenPGP message is damaged');
 }
 
 class MultipleMessagesError extends QuorateError {
@@ -88,7 +88,7 @@ class MultipleMessagesError extends QuorateError {
   }
 }
 
-function refuse(message: string): QuorateError {
+function createUndecryptableError(message: string): QuorateError {
   return new QuorateError('share-undecryptable', message, {
     hint: 'Use the encrypted file that the ceremony wrote for you: binary, armoured, base64 or hexadecimal.',
   });

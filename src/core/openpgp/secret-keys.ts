@@ -20,7 +20,7 @@ export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array,
 export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
   const binaryMessage = decodePgpMessage(input);
   return readMessage({ binaryMessage }).catch(() => {
-    throw undecryptable('the message is damaged', 'Use the original encrypted file, as the ceremony wrote it.');
+    throw createUndecryptableError('the message is damaged', 'Use the original encrypted file, as the ceremony wrote it.');
   });
 }
 
@@ -29,13 +29,13 @@ export async function decryptPgpMessage(message: Message<Uint8Array>, key: Priva
   // An all-zero key ID hides the recipient, so any key may match.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
   if (!fits)
-    throw undecryptable(
+    throw createUndecryptableError(
       'the message is encrypted to another key',
       'Use the encrypted share file that has your name in its file name.',
     );
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
-      throw undecryptable(
+      throw createUndecryptableError(
         'this key does not decrypt the message',
         'The message is damaged, or encrypted to another key.',
       );
@@ -55,7 +55,7 @@ export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
   const keys = await (
     isBinaryPgp(keyFile)
       ? readPrivateKeys({ binaryKeys: keyFile })
-      : readPrivateKeys({ armoredKeys: keyBlock(keyFile) })
+      : readPrivateKeys({ armoredKeys: extractKeyBlock(keyFile) })
   ).catch(() => []);
   const [key] = keys;
   if (key === undefined || keys.length > 1) {
@@ -70,7 +70,7 @@ export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
  * Returns the text's only armoured block, without a byte order mark or Windows line endings. Otherwise returns the
  * whole text, for the library to reject.
  */
-function keyBlock(keyFile: Uint8Array): string {
+function extractKeyBlock(keyFile: Uint8Array): string {
   const text = decodeTextLeniently(keyFile);
   const [block, ...others] = findArmouredBlocks(text);
   return block === undefined || others.length > 0 ? text : block.text;
@@ -79,17 +79,17 @@ function keyBlock(keyFile: Uint8Array): string {
 /** Unlocks a key. The library takes the passphrase only as a string, which cannot be wiped. */
 async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<PrivateKey> {
   if (key.isDecrypted()) return key;
-  if (passphrase === undefined) throw undecryptable('the key file requires a passphrase', 'Enter the passphrase.');
+  if (passphrase === undefined) throw createUndecryptableError('the key file requires a passphrase', 'Enter the passphrase.');
   try {
     return await decryptKey({ privateKey: key, passphrase: passphrase.exposeText() });
   } catch {
-    throw undecryptable(
+    throw createUndecryptableError(
       'wrong passphrase for the key file',
       'Try again. Unlike a smart card, a key file is not locked by wrong attempts.',
     );
   }
 }
 
-function undecryptable(message: string, hint: string): QuorateError {
+function createUndecryptableError(message: string, hint: string): QuorateError {
   return new QuorateError('share-undecryptable', message, { hint });
 }

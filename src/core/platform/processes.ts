@@ -46,7 +46,7 @@ export function listProcesses(): readonly ProcessEntry[] | undefined {
 export function listCommandLines(): readonly CommandLine[] | undefined {
   if (hasProcfs()) {
     return listPids().map((pid) => {
-      const text = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
+      const text = tryRead(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
       return { pid, text, hasArgument: (argument) => text.split('\0').includes(argument) };
     });
   }
@@ -61,7 +61,7 @@ export function listCommandLines(): readonly CommandLine[] | undefined {
 
 /** Returns undefined for a process that has exited, or that this user may not inspect. */
 export function readWorkingFolder(pid: number): string | undefined {
-  if (hasProcfs()) return attempt(() => readlinkSync(`/proc/${pid}/cwd`));
+  if (hasProcfs()) return tryRead(() => readlinkSync(`/proc/${pid}/cwd`));
   return /^n(.*)$/m.exec(runSystemTool('lsof', ['-a', '-p', String(pid), '-d', 'cwd', '-Fn']) ?? '')?.[1];
 }
 
@@ -69,7 +69,7 @@ export function readWorkingFolder(pid: number): string | undefined {
 export function getBootAndPidNamespaceId(): string {
   const scope = IS_MACOS
     ? runSystemTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()
-    : attempt(
+    : tryRead(
         () => `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}`,
       );
   return scope ?? `host ${hostname()}`;
@@ -87,7 +87,7 @@ export function parsePsOutput(output: string): ProcessEntry[] {
 }
 
 function readStat(pid: number | 'self'): ProcessEntry | undefined {
-  const stat = attempt(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  const stat = tryRead(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
   if (stat === undefined) return undefined;
   // The name in parentheses may contain anything.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -102,7 +102,7 @@ function listPids(): number[] {
     .map(Number);
 }
 
-function attempt(read: () => string): string | undefined {
+function tryRead(read: () => string): string | undefined {
   try {
     return read();
   } catch {

@@ -66,9 +66,9 @@ export async function startChildJob(request: ChildJobOptions): Promise<ChildJob>
     } catch (error) {
       // Node's error would quote the argument or variable that cannot be passed on.
       const { code = '' } = error as NodeJS.ErrnoException;
-      if (code === 'E2BIG') throw tooLarge(program, env);
+      if (code === 'E2BIG') throw createArgumentLimitError(program, env);
       const cause = code.startsWith('ERR_') ? 'an argument or variable contains a NUL byte' : code;
-      throw missing(program, `cannot be run: ${cause}`, 126);
+      throw createSpawnError(program, `cannot be run: ${cause}`, 126);
     }
   })();
   if (child.pid !== undefined) guard?.watch(detached ? -child.pid : child.pid);
@@ -82,7 +82,7 @@ export async function startChildJob(request: ChildJobOptions): Promise<ChildJob>
   await new Promise<void>((resolve, reject) => {
     child.once('spawn', resolve);
     child.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'ENOENT' ? missing(program, 'was not found', 127) : missing(program, 'cannot be run', 126));
+      reject(error.code === 'ENOENT' ? createSpawnError(program, 'was not found', 127) : createSpawnError(program, 'cannot be run', 126));
     });
   });
   child.on('error', () => undefined);
@@ -117,7 +117,7 @@ function writeSecretToPipe(pipe: Writable | null, text: Secret): void {
   pipe.end(copy, () => copy.fill(0));
 }
 
-function tooLarge(program: string, env: ChildJobOptions['env']): QuorateError {
+function createArgumentLimitError(program: string, env: ChildJobOptions['env']): QuorateError {
   const bytes = Object.entries(env).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value) + 2, 0);
   const message = `${program} cannot be run: its arguments and ${bytes} bytes of variables exceed the system's limit`;
   return new QuorateError('program-missing', message, {
@@ -130,7 +130,7 @@ function tooLarge(program: string, env: ChildJobOptions['env']): QuorateError {
 export const toShellExitStatus = ({ status, signal }: ChildJobExit): number =>
   status ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 
-function missing(program: string, what: string, exit: number): QuorateError {
+function createSpawnError(program: string, what: string, exit: number): QuorateError {
   return new QuorateError('program-missing', `${program} ${what}`, {
     hint: 'After --, pass a program and its arguments, not a shell command line.',
     exit,

@@ -27,7 +27,7 @@ export interface GpgCli {
 
 const PROGRAM = 'gpg';
 const MAX_PLAINTEXT_BYTES = 16 << 10;
-const STATUS = '[GNUPG:] ';
+const STATUS_PREFIX = '[GNUPG:] ';
 
 /** Codes of libgpg-error, the low 16 bits of what gpg reports. */
 const GPG_ERROR = {
@@ -66,8 +66,8 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
         statuses: 'any',
       });
       try {
-        const status = statusLines(result);
-        if (result.status !== 0 || !status.some(([word]) => word === 'DECRYPTION_OKAY')) throw failure(status);
+        const status = parseStatusLines(result);
+        if (result.status !== 0 || !status.some(([word]) => word === 'DECRYPTION_OKAY')) throw createDecryptionError(status);
         return new Secret(result.stdout);
       } finally {
         result.stdout.fill(0);
@@ -79,17 +79,17 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
 type StatusLine = readonly [word: string, ...rest: string[]];
 
 /** Parses gpg's machine-readable status lines (doc/DETAILS in its source). Its other messages are localised. */
-function statusLines({ stderr }: SubprocessResult): readonly StatusLine[] {
+function parseStatusLines({ stderr }: SubprocessResult): readonly StatusLine[] {
   return stderr
     .split('\n')
-    .filter((line) => line.startsWith(STATUS))
+    .filter((line) => line.startsWith(STATUS_PREFIX))
     .map((line) => {
-      const [word = '', ...rest] = line.slice(STATUS.length).split(' ');
+      const [word = '', ...rest] = line.slice(STATUS_PREFIX.length).split(' ');
       return [word, ...rest];
     });
 }
 
-function failure(status: readonly StatusLine[]): QuorateError {
+function createDecryptionError(status: readonly StatusLine[]): QuorateError {
   const has = (word: string): boolean => status.some(([first]) => first === word);
   const codes = status
     .filter(([word]) => word === 'ERROR' || word === 'FAILURE')

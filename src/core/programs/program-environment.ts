@@ -1,12 +1,12 @@
 /** The variables that hold credentials for `bao` and `vault`. */
-const TOKENS = /^(?:BAO|VAULT)_(?:TOKEN|WRAPPED_.*|SECRET_ID|.*_PASSWORD)$/;
+const CREDENTIAL_VARIABLES = /^(?:BAO|VAULT)_(?:TOKEN|WRAPPED_.*|SECRET_ID|.*_PASSWORD)$/;
 const SAVED_VARIABLE_PREFIX = 'QUORATE_KEPT_';
 /** The caller's umask in octal. Despite the prefix, this is not a saved variable. */
 const UMASK = `${SAVED_VARIABLE_PREFIX}UMASK`;
 /** The caller's open descriptors above 2, separated by spaces. */
 const DESCRIPTORS = `${SAVED_VARIABLE_PREFIX}DESCRIPTORS`;
 /** Variables whose names a shell drops, such as `spring.profiles.active`: NUL-separated, in base64. */
-const DROPPED = `${SAVED_VARIABLE_PREFIX}DROPPED`;
+const DROPPED_VARIABLES = `${SAVED_VARIABLE_PREFIX}DROPPED`;
 
 /**
  * Builds the environment of a program that quorate runs for the user: quorate's own, plus the variables that the
@@ -19,7 +19,7 @@ export function buildProgramEnvironment(
   spent: ReadonlySet<string> | undefined,
 ): Record<string, string> {
   const result: Record<string, string> = {};
-  for (const entry of Buffer.from(env[DROPPED] ?? '', 'base64')
+  for (const entry of Buffer.from(env[DROPPED_VARIABLES] ?? '', 'base64')
     .toString()
     .split('\0')) {
     const at = entry.indexOf('=');
@@ -27,11 +27,11 @@ export function buildProgramEnvironment(
   }
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || name.startsWith(SAVED_VARIABLE_PREFIX)) continue;
-    if (spent !== undefined && (spent.has(name) || TOKENS.test(name))) continue;
+    if (spent !== undefined && (spent.has(name) || CREDENTIAL_VARIABLES.test(name))) continue;
     result[name] = value;
   }
   for (const [name, value] of Object.entries(env)) {
-    const isVariable = name.startsWith(SAVED_VARIABLE_PREFIX) && ![UMASK, DESCRIPTORS, DROPPED].includes(name);
+    const isVariable = name.startsWith(SAVED_VARIABLE_PREFIX) && ![UMASK, DESCRIPTORS, DROPPED_VARIABLES].includes(name);
     if (value !== undefined && isVariable) result[name.slice(SAVED_VARIABLE_PREFIX.length)] = value;
   }
   return result;

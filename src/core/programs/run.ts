@@ -93,15 +93,15 @@ export function createSubprocessRunner(env: Environment): SubprocessRunner {
 
 function run(request: SubprocessRequest, env: Environment): Promise<SubprocessResult> {
   const name = request.program;
-  if (request.signal?.aborted === true) return Promise.reject(cancelled(name));
-  const environment = childEnvironment(env, request.env ?? {});
-  const input = inputBytes(request.stdin);
+  if (request.signal?.aborted === true) return Promise.reject(createCancelledError(name));
+  const environment = buildChildEnvironment(env, request.env ?? {});
+  const input = copyInput(request.stdin);
   const output = new OutputCapture(request.limit ?? MAX_STDOUT_BYTES);
   const errors = new OutputCapture(MAX_STDERR_BYTES);
 
   return new Promise<SubprocessResult>((resolve, reject) => {
     let failure: QuorateError | undefined;
-    const child = start(request, environment);
+    const child = spawnProgram(request, environment);
     let killer: NodeJS.Timeout | undefined;
     const end = (reason: QuorateError): void => {
       if (failure !== undefined) return;
@@ -113,10 +113,10 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
       request.timeout === undefined
         ? undefined
         : setTimeout(() => {
-            end(failed(name, `did not exit within ${request.timeout ?? 0} ms`, request.hint));
+            end(createFailedError(name, `did not exit within ${request.timeout ?? 0} ms`, request.hint));
           }, request.timeout);
     const abort = (): void => {
-      end(cancelled(name));
+      end(createCancelledError(name));
     };
     request.signal?.addEventListener('abort', abort, { once: true });
 
@@ -131,7 +131,7 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
     };
 
     child.stdout?.on('data', (chunk: Buffer) => {
-      if (!output.add(chunk)) end(failed(name, 'exceeded its output limit', request.hint));
+      if (!output.add(chunk)) end(createFailedError(name, 'exceeded its output limit', request.hint));
     });
     child.stderr?.on('data', (chunk: Buffer) => {
       errors.add(chunk);
@@ -143,23 +143,23 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
     child.on('error', (error: NodeJS.ErrnoException) => {
       if (child.pid !== undefined) return;
       settle(() => {
-        reject(missing(name, error.code, request));
+        reject(createSpawnError(name, error.code, request));
       });
     });
     child.on('close', (status, signal) => {
       settle(() => {
         if (failure !== undefined) reject(failure);
         else if (status === null)
-          reject(failed(name, `was terminated by ${signal ?? 'a signal'} from outside quorate`, request.hint));
-        else if (!accepted(request.statuses, status))
-          reject(failed(name, `failed with status ${status}`, request.hint));
-        else resolve({ status, stdout: output.bytes(), stderr: printable(errors) });
+          reject(createFailedError(name, `was terminated by ${signal ?? 'a signal'} from outside quorate`, request.hint));
+        else if (!isAcceptedStatus(request.statuses, status))
+          reject(createFailedError(name, `failed with status ${status}`, request.hint));
+        else resolve({ status, stdout: output.bytes(), stderr: decodeStderr(errors) });
       });
     });
   });
 }
 
-function start(request: SubprocessRequest, env: Record<string, string>): ChildProcess {
+function spawnProgram(request: SubprocessRequest, env: Record<string, string>): ChildProcess {
   try {
     return spawn(request.program, request.args, {
       shell: false,
@@ -169,15 +169,15 @@ function start(request: SubprocessRequest, env: Record<string, string>): ChildPr
     });
   } catch {
     // Node's error would quote the invalid argument (one that contains a NUL).
-    throw failed(request.program, 'could not be started: an argument contains a NUL byte or is too long', request.hint);
+    throw createFailedError(request.program, 'could not be started: an argument contains a NUL byte or is too long', request.hint);
   }
 }
 
-function accepted(statuses: SubprocessRequest['statuses'], status: number): boolean {
+function isAcceptedStatus(statuses: SubprocessRequest['statuses'], status: number): boolean {
   return statuses === 'any' || (statuses ?? [0]).includes(status);
 }
 
-function childEnvironment(env: Environment, named: Environment): Record<string, string> {
+function buildChildEnvironment(env: Environment, named: Environment): Record<string, string> {
   const result: Record<string, string> = {};
   for (const name of INHERITED_VARIABLES) {
     const value = env[name];
@@ -192,7 +192,7 @@ function childEnvironment(env: Environment, named: Environment): Record<string, 
 }
 
 /** Copies the input, so that the caller can wipe it while the pipe is still draining. */
-function inputBytes(stdin: SubprocessRequest['stdin']): Uint8Array {
+function copyInput(stdin: SubprocessRequest['stdin']): Uint8Array {
   const copy = (bytes: Uint8Array): Uint8Array => {
     const own = Buffer.allocUnsafeSlow(bytes.length);
     own.set(bytes);
@@ -202,7 +202,7 @@ function inputBytes(stdin: SubprocessRequest['stdin']): Uint8Array {
   return stdin instanceof Secret ? stdin.expose(copy) : copy(stdin);
 }
 
-function printable(errors: OutputCapture): string {
+function decodeStderr(errors: OutputCapture): string {
   const bytes = errors.bytes();
   try {
     return new TextDecoder().decode(bytes).replaceAll(/[^\P{Cc}\n]/gu, '');
@@ -211,15 +211,15 @@ function printable(errors: OutputCapture): string {
   }
 }
 
-function cancelled(name: string): QuorateError {
+function createCancelledError(name: string): QuorateError {
   return new QuorateError('cancelled', `${name} was cancelled`);
 }
 
-function failed(name: string, what: string, hint: string | undefined): QuorateError {
+function createFailedError(name: string, what: string, hint: string | undefined): QuorateError {
   return new QuorateError('program-failed', `${name} ${what}`, omitUndefined({ hint }));
 }
 
-function missing(name: string, code: string | undefined, request: SubprocessRequest): QuorateError {
+function createSpawnError(name: string, code: string | undefined, request: SubprocessRequest): QuorateError {
   // spawn also reports ENOENT for a missing working folder, and blames the program.
   const place = request.cwd === undefined || code !== 'ENOENT' ? '' : `, or the folder ${request.cwd} is missing`;
   const what = code === 'ENOENT' ? (isAbsolute(name) ? 'does not exist' : 'is not on PATH') : 'cannot be run';

@@ -43,18 +43,18 @@ export function normaliseSshPublicKey(text: string): string {
 }
 
 /** Markers of OpenSSH, OpenSSL and PuTTY private keys, which are never copied. */
-const PRIVATE = ['PRIVATE KEY', 'Private-Lines'];
+const PRIVATE_KEY_MARKERS = ['PRIVATE KEY', 'Private-Lines'];
 
 /**
  * Calls `use` with a temporary copy of the file if `clean` changes its text, otherwise with `path`. Binary files,
  * unreadable files and private keys are passed unchanged, and ssh-keygen reports any problem.
  */
-export async function withNormalisedFile<T>(
+export async function withCleanedSshFile<T>(
   path: string,
   clean: (text: string) => string,
   use: (path: string) => Promise<T>,
 ): Promise<T> {
-  const text = await cleaned(path, clean);
+  const text = await readCleanedText(path, clean);
   if (text === undefined) return use(path);
   const folder = await mkdtemp(join(tmpdir(), 'quorate-ssh-'));
   try {
@@ -67,7 +67,7 @@ export async function withNormalisedFile<T>(
 }
 
 /** Returns the cleaned text, or undefined if the file needs no cleaning or cannot be cleaned. */
-async function cleaned(path: string, clean: (text: string) => string): Promise<string | undefined> {
+async function readCleanedText(path: string, clean: (text: string) => string): Promise<string | undefined> {
   // A pipe can be read only once.
   const isFile = await stat(path).then(
     (found) => found.isFile(),
@@ -75,9 +75,9 @@ async function cleaned(path: string, clean: (text: string) => string): Promise<s
   );
   if (!isFile) return undefined;
   const bytes = await readFileWithLimit(path).catch(() => undefined);
-  const utf8 = bytes === undefined ? undefined : utf8Of(bytes);
+  const utf8 = bytes === undefined ? undefined : tryDecodeUtf8(bytes);
   try {
-    if (bytes === undefined || utf8 === undefined || PRIVATE.some((word) => utf8.includes(word))) return undefined;
+    if (bytes === undefined || utf8 === undefined || PRIVATE_KEY_MARKERS.some((word) => utf8.includes(word))) return undefined;
     const text = clean(utf8.toString());
     return Buffer.from(text).equals(bytes) ? undefined : text;
   } finally {
@@ -86,7 +86,7 @@ async function cleaned(path: string, clean: (text: string) => string): Promise<s
   }
 }
 
-function utf8Of(bytes: Uint8Array): Buffer | undefined {
+function tryDecodeUtf8(bytes: Uint8Array): Buffer | undefined {
   try {
     return Buffer.from(toUtf8(bytes, '').buffer);
   } catch {

@@ -5,7 +5,7 @@ import {
   normaliseSshPublicKey,
   normaliseSshSignature,
   diagnoseSshPrivateKey,
-  withNormalisedFile,
+  withCleanedSshFile,
 } from './ssh-files.ts';
 
 interface SignRequest {
@@ -39,7 +39,7 @@ interface VerifyRequest {
 }
 
 /** `key` is the fingerprint of the key that signed, `SHA256:` and 43 base64 characters. */
-type Verified = { readonly ok: true; readonly key: string } | { readonly ok: false };
+type VerifyResult = { readonly ok: true; readonly key: string } | { readonly ok: false };
 
 /** The parts of ssh-keygen that quorate uses (OpenSSH 8.2 or later; `at` requires 8.7). */
 export interface SshKeygen {
@@ -52,12 +52,12 @@ export interface SshKeygen {
    * Verifies that `identity` signed exactly these bytes. Throws as `SubprocessRunner`, and `file-missing` for
    * `allowedSigners`.
    */
-  verify(request: VerifyRequest): Promise<Verified>;
+  verify(request: VerifyRequest): Promise<VerifyResult>;
   /**
    * Verifies the signature against its embedded key, without checking who owns that key. The caller compares `key` with
    * a trusted fingerprint.
    */
-  check(request: Pick<VerifyRequest, 'namespace' | 'signature' | 'bytes' | 'signal'>): Promise<Verified>;
+  check(request: Pick<VerifyRequest, 'namespace' | 'signature' | 'bytes' | 'signal'>): Promise<VerifyResult>;
   /** Returns the principals that `allowedSigners` lists for the signature's key, if any. */
   findPrincipals(request: {
     readonly allowedSigners: string;
@@ -77,42 +77,42 @@ export type SshSigner = Pick<SshKeygen, 'sign' | 'fingerprint'>;
 const PROGRAM = 'ssh-keygen';
 const FINGERPRINT = /\bSHA256:[A-Za-z0-9+/]{43}(?![A-Za-z0-9+/])/;
 /** Matches the end of `Good "NAMESPACE" signature for IDENTITY with TYPE key FINGERPRINT`; IDENTITY may be any text. */
-const GOOD = /^Good .* with \S+ key (SHA256:[A-Za-z0-9+/]{43})\n?$/s;
-const ARMOUR = '-----BEGIN SSH SIGNATURE-----\n';
+const GOOD_SIGNATURE_LINE = /^Good .* with \S+ key (SHA256:[A-Za-z0-9+/]{43})\n?$/s;
+const SIGNATURE_HEADER = '-----BEGIN SSH SIGNATURE-----\n';
 /** Verification never prompts, so it can have a timeout. */
 const CHECK_TIMEOUT_MS = 30_000;
 
 /** Creates an `SshKeygen` that runs ssh-keygen on normalised copies of its input files; see ssh-files.ts. */
 export function createSshKeygen(run: SubprocessRunner): SshKeygen {
-  const stock = stockKeygen(run);
+  const stock = createRawSshKeygen(run);
   return {
-    sign: (request) => withNormalisedFile(request.key, normaliseSshPublicKey, (key) => stock.sign({ ...request, key })),
+    sign: (request) => withCleanedSshFile(request.key, normaliseSshPublicKey, (key) => stock.sign({ ...request, key })),
     verify: (request) =>
-      withNormalisedFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
-        withNormalisedFile(request.signature, normaliseSshSignature, (signature) => {
+      withCleanedSshFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
+        withCleanedSshFile(request.signature, normaliseSshSignature, (signature) => {
           const clean = { ...request, allowedSigners, signature };
           if (request.revokedKeys === undefined) return stock.verify(clean);
-          return withNormalisedFile(request.revokedKeys, normaliseSshKeyList, (revokedKeys) =>
+          return withCleanedSshFile(request.revokedKeys, normaliseSshKeyList, (revokedKeys) =>
             stock.verify({ ...clean, revokedKeys }),
           );
         }),
       ),
     check: (request) =>
-      withNormalisedFile(request.signature, normaliseSshSignature, (signature) =>
+      withCleanedSshFile(request.signature, normaliseSshSignature, (signature) =>
         stock.check({ ...request, signature }),
       ),
     findPrincipals: (request) =>
-      withNormalisedFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
-        withNormalisedFile(request.signature, normaliseSshSignature, (signature) =>
+      withCleanedSshFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
+        withCleanedSshFile(request.signature, normaliseSshSignature, (signature) =>
           stock.findPrincipals({ ...request, allowedSigners, signature }),
         ),
       ),
     fingerprint: (key, signal) =>
-      withNormalisedFile(key, normaliseSshPublicKey, (clean) => stock.fingerprint(clean, signal)),
+      withCleanedSshFile(key, normaliseSshPublicKey, (clean) => stock.fingerprint(clean, signal)),
   };
 }
 
-function stockKeygen(run: SubprocessRunner): SshKeygen {
+function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
   const check = (
     args: readonly string[],
     signal: AbortSignal | undefined,
@@ -129,7 +129,7 @@ function stockKeygen(run: SubprocessRunner): SshKeygen {
         showErrors: true,
         signal,
       });
-      if (status !== 0 || !new TextDecoder().decode(stdout).startsWith(ARMOUR)) {
+      if (status !== 0 || !new TextDecoder().decode(stdout).startsWith(SIGNATURE_HEADER)) {
         const fault = await diagnoseSshPrivateKey(key);
         throw new QuorateError('key-unusable', `ssh-keygen could not sign with ${key}`, {
           hint:
@@ -145,15 +145,15 @@ function stockKeygen(run: SubprocessRunner): SshKeygen {
       const args = [
         ...['-Y', 'verify', '-f', allowedSigners, '-I', identity, '-n', namespace, '-s', signature],
         ...(revokedKeys === undefined ? [] : ['-r', revokedKeys]),
-        ...(at === undefined ? [] : ['-O', `verify-time=${inUtc(at)}`]),
+        ...(at === undefined ? [] : ['-O', `verify-time=${formatVerifyTime(at)}`]),
       ];
       // ssh-keygen reads times without a zone as local time.
-      return verified(await check(args, signal, { stdin: bytes, env: { TZ: 'UTC' } }));
+      return parseVerifyResult(await check(args, signal, { stdin: bytes, env: { TZ: 'UTC' } }));
     },
 
     async check({ namespace, signature, bytes, signal }) {
       const args = ['-Y', 'check-novalidate', '-n', namespace, '-s', signature];
-      return verified(await check(args, signal, { stdin: bytes }));
+      return parseVerifyResult(await check(args, signal, { stdin: bytes }));
     },
 
     async findPrincipals({ allowedSigners, signature, signal }) {
@@ -177,12 +177,12 @@ function stockKeygen(run: SubprocessRunner): SshKeygen {
   };
 }
 
-function verified({ status, stdout }: SubprocessResult): Verified {
-  const key = status === 0 ? GOOD.exec(new TextDecoder().decode(stdout))?.[1] : undefined;
+function parseVerifyResult({ status, stdout }: SubprocessResult): VerifyResult {
+  const key = status === 0 ? GOOD_SIGNATURE_LINE.exec(new TextDecoder().decode(stdout))?.[1] : undefined;
   return key === undefined ? { ok: false } : { ok: true, key };
 }
 
 /** Formats a time as YYYYMMDDHHMMSS in UTC. */
-function inUtc(time: Date): string {
+function formatVerifyTime(time: Date): string {
   return time.toISOString().slice(0, 19).replaceAll(/[-:T]/g, '');
 }

@@ -10,7 +10,7 @@ import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import { readRoleOptionSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
 interface ServiceAccount {
@@ -89,7 +89,7 @@ async function findCluster(
   ca: string | undefined,
   signal: AbortSignal,
 ): Promise<Cluster> {
-  const given = readRoleOptionSetting(spec, 'server');
+  const given = getRoleSetting(spec, 'server');
   if (given !== undefined) return assertHttps({ server: given, ca });
   const path = `${spec.mount}/config`;
   const reply = await session.request('GET', path, undefined, { signal });
@@ -123,9 +123,9 @@ async function requestAccount(
   const { mount, role } = spec;
   const path = `${mount}/creds/${role}`;
   const body = {
-    kubernetes_namespace: readRoleOptionSetting(spec, 'namespace'),
-    ttl: readRoleOptionSetting(spec, 'ttl'),
-    cluster_role_binding: readRoleOptionSetting(spec, 'cluster-role-binding') === 'true',
+    kubernetes_namespace: getRoleSetting(spec, 'namespace'),
+    ttl: getRoleSetting(spec, 'ttl'),
+    cluster_role_binding: getRoleSetting(spec, 'cluster-role-binding') === 'true',
   };
   const { reply, lease } = await requestLease(session, { method: 'POST', path, body, role }, options);
   if (reply.status !== 200) {

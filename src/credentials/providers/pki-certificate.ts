@@ -8,7 +8,7 @@ import { isTokenRejected } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
-import { readRoleOptionSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
 /** A certificate, its chain and its key in PEM format, as stored for an idempotency key. */
@@ -54,11 +54,11 @@ export async function issueCertificate(
   const path = `${spec.mount}/issue/${spec.role}`;
   const list = (name: string): string | undefined => spec.settings.get(name)?.join(',');
   const body = {
-    common_name: readRoleOptionSetting(spec, 'common-name'),
+    common_name: getRoleSetting(spec, 'common-name'),
     alt_names: list('alt-name'),
     ip_sans: list('ip'),
     uri_sans: list('uri'),
-    ttl: readRoleOptionSetting(spec, 'ttl'),
+    ttl: getRoleSetting(spec, 'ttl'),
   };
   const reply = await session.request('POST', path, body, { ...options, repeatable: true });
   if (reply.status !== 200) {

@@ -5,7 +5,7 @@ import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { computeLifetimeFromExpiry, type CredentialProvider, type RevocationResult } from '../credential.ts';
 import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import { readRoleOptionSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,
@@ -23,7 +23,7 @@ export function createPkiCertificateProvider(
 ): CredentialProvider {
   const { mount, role } = spec;
   const { session } = context.login;
-  const form = readRoleOptionSetting(spec, 'as') ?? 'files';
+  const form = getRoleSetting(spec, 'as') ?? 'files';
   if (form !== 'files' && form !== 'variables') {
     throw new QuorateError('usage', '--cert takes as=files (default) or as=variables');
   }

@@ -4,7 +4,7 @@ import type { Secret } from '../../core/secret.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
-import { readRoleOptionSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
 import type { CertificateValidity } from './certificate-validity.ts';
@@ -32,7 +32,7 @@ export async function signNewSshKey(
   spec: SecretsEngineRoleRequest,
   options: VaultRequestOptions,
 ): Promise<SignedSshKey> {
-  const type = SSH_KEY_TYPES.find((known) => known === (readRoleOptionSetting(spec, 'key-type') ?? 'ecdsa'));
+  const type = SSH_KEY_TYPES.find((known) => known === (getRoleSetting(spec, 'key-type') ?? 'ecdsa'));
   if (type === undefined) throw new QuorateError('usage', '--ssh takes key-type=ecdsa (default) or key-type=ed25519');
   const { publicKey, privateKey } = generateSshKey(type);
   const path = `${spec.mount}/sign/${spec.role}`;
@@ -40,7 +40,7 @@ export async function signNewSshKey(
   const body = {
     public_key: publicKey,
     valid_principals: spec.settings.get('principal')?.join(','),
-    ttl: readRoleOptionSetting(spec, 'ttl'),
+    ttl: getRoleSetting(spec, 'ttl'),
     extensions: extensions === undefined ? undefined : Object.fromEntries(extensions),
   };
   try {

@@ -11,7 +11,7 @@ import {
   revokeOwnToken,
   type VaultTokenSession,
 } from '../../vault/auth/token-lifecycle.ts';
-import { revokeUnusedIssuedToken, vaultAgentOverridesTokenError } from '../child-token.ts';
+import { revokeUnusedIssuedToken, agentForcesTokenError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
 import { missingCapabilityHint } from './secrets-engine-errors.ts';
@@ -55,7 +55,7 @@ export async function loadAndRenewTransitToken(
   try {
     // The program would act with all of the agent's policies.
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(session, options)))
-      throw vaultAgentOverridesTokenError('--transit');
+      throw agentForcesTokenError('--transit');
     const sentAt = Date.now();
     const renewal = await renewOwnToken(session, ttlMs, options);
     if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };

@@ -60,7 +60,7 @@ export async function resolveConnectionAddress(
 }
 
 /** The sources for a database's CA certificate, besides its address. */
-interface KnownAuthority {
+interface DatabaseCaSources {
   /** The CA file from `--database-ca` or the setup file. */
   readonly given: string | undefined;
   /** The PEM CA certificate with which Vault verifies the database, if Vault returns it. */
@@ -72,7 +72,7 @@ interface KnownAuthority {
 }
 
 /** The sslrootcert value for the system's CAs in libpq 16 and later. Older versions and other drivers need a file. */
-const SYSTEM = 'system';
+const LIBPQ_SYSTEM_CA = 'system';
 
 /**
  * Adds the CA file and client certificate with which this machine's programs connect to the database. libpq trusts no
@@ -83,7 +83,7 @@ const SYSTEM = 'system';
 export async function resolveDatabaseTlsFiles(
   context: CommandContext,
   target: DatabaseAddress,
-  known: KnownAuthority,
+  known: DatabaseCaSources,
 ): Promise<DatabaseAddress> {
   return resolveDatabaseCa(context, { ...target, ...findLibpqClientCertificate(context, target) }, known);
 }
@@ -91,19 +91,19 @@ export async function resolveDatabaseTlsFiles(
 async function resolveDatabaseCa(
   context: CommandContext,
   target: DatabaseAddress,
-  { given, theirs, adopt }: KnownAuthority,
+  { given, theirs, adopt }: DatabaseCaSources,
 ): Promise<DatabaseAddress> {
   const { caFile: asked, ...place } = target;
-  if (given !== undefined) return { ...place, caFile: await pemFile(resolve(context.cwd, given)) };
+  if (given !== undefined) return { ...place, caFile: await requirePemFile(resolve(context.cwd, given)) };
   const verifies = target.tls === 'verify-ca' || target.tls === 'verify-full';
   if (!verifies || target.host.startsWith('/')) return target;
   const isLibpq = target.engine === 'postgresql';
   // ~/.postgresql/root.crt may be for other databases, so Vault's CA for this database takes precedence.
-  const home = isLibpq && theirs === undefined ? homeFile(context, 'root.crt') : undefined;
+  const home = isLibpq && theirs === undefined ? findLibpqHomeFile(context, 'root.crt') : undefined;
   const named = [asked, isLibpq ? context.env['PGSSLROOTCERT'] : undefined, home].find(
     (one) => one !== undefined && one !== '',
   );
-  if (named !== undefined && named !== SYSTEM) return { ...place, caFile: named };
+  if (named !== undefined && named !== LIBPQ_SYSTEM_CA) return { ...place, caFile: named };
   const files = findCaBundleFiles(context.env);
   const [first] = files;
   if (theirs !== undefined) {
@@ -112,7 +112,7 @@ async function resolveDatabaseCa(
       const trusted = new Set(extractCertificates(Buffer.from(await readCertificates(caFile))).map(stripWhitespace));
       if (wanted.some((one) => trusted.has(one))) return { ...place, caFile };
     }
-    if (adopt === undefined) throw untrusted(target);
+    if (adopt === undefined) throw untrustedCaError(target);
     return { ...place, ...(await adopt(theirs)) };
   }
   // Node's drivers have built-in CAs.
@@ -125,7 +125,7 @@ async function resolveDatabaseCa(
     // The database is unreachable from here. The client, perhaps on another machine, may have its own CA file.
     if (isTrusted === undefined) return place;
   }
-  throw untrusted(target);
+  throw untrustedCaError(target);
 }
 
 /** Checks the certificate of the first host that responds. Returns undefined if no host does. */
@@ -149,27 +149,27 @@ export function findLibpqClientCertificate(
 ): Pick<DatabaseAddress, 'clientCertificate'> {
   const { PGSSLCERT: certificate = '', PGSSLKEY: key = '' } = context.env;
   const files = {
-    certificate: certificate === '' ? homeFile(context, 'postgresql.crt') : certificate,
-    key: key === '' ? homeFile(context, 'postgresql.key') : key,
+    certificate: certificate === '' ? findLibpqHomeFile(context, 'postgresql.crt') : certificate,
+    key: key === '' ? findLibpqHomeFile(context, 'postgresql.key') : key,
   };
   if (engine !== 'postgresql' || files.certificate === undefined || files.key === undefined) return {};
   return { clientCertificate: { certificate: files.certificate, key: files.key } };
 }
 
 /** Returns the path of a file in libpq's default folder, ~/.postgresql, if the file exists. */
-function homeFile({ env }: CommandContext, name: string): string | undefined {
+function findLibpqHomeFile({ env }: CommandContext, name: string): string | undefined {
   const { HOME: home = '' } = env;
   const file = join(home, '.postgresql', name);
   return home !== '' && existsSync(file) ? file : undefined;
 }
 
 /** Returns `path` if the file contains a PEM certificate. Programs read no other format. */
-async function pemFile(path: string): Promise<string> {
+async function requirePemFile(path: string): Promise<string> {
   if ((await readCertificates(path)).includes('-----BEGIN CERTIFICATE')) return path;
   throw new QuorateError('file-invalid', `${path} contains no PEM certificate`);
 }
 
-function untrusted({ host, port }: DatabaseAddress): QuorateError {
+function untrustedCaError({ host, port }: DatabaseAddress): QuorateError {
   return new QuorateError(
     'database-authority-unknown',
     `the certificate of the database at ${host}:${port} was issued by a CA that this machine does not trust`,

@@ -50,7 +50,7 @@ interface CredentialDeliveryOptions {
 }
 
 /** Fields that carry no TLS verification settings. */
-const PLAIN: readonly CredentialFieldName[] = [
+const NON_TLS_FIELDS: readonly CredentialFieldName[] = [
   ...(['username', 'password', 'host', 'port', 'database', 'target_session_attrs', 'lease'] as const),
 ];
 
@@ -85,7 +85,7 @@ export async function resolveDatabaseAddress(
   const logsIn = prove && values['prove-at'] === undefined;
   if (logsIn) requireSingleHost(target);
   const names = isData ? {} : (mapping ?? (await getDefaultEnvVariableMapping(target)));
-  const isTold = Object.values(names).some((one) => !PLAIN.includes(one));
+  const isTold = Object.values(names).some((one) => !NON_TLS_FIELDS.includes(one));
   // Redis clients have no common setting for a CA file, so only quorate itself can use one.
   const isOfUse = logsIn || ((isWhole || isTold) && (target.engine !== 'redis' || adopt !== undefined));
   if (!isOfUse && given === undefined) return target;

@@ -82,7 +82,7 @@ export const command = defineCommand({
         const target = await resolveTargetForFormat(context, values, format, { caller, mount, role, mapping, signal });
         const key = values['idempotency-key'];
         const credential = await (key === undefined
-          ? issueOnly(context, caller, mount, role)
+          ? issueWithoutIdempotencyKey(context, caller, mount, role)
           : (await import('../idempotency.ts')).issueDatabaseCredentialIdempotently(caller, {
               mount,
               role,
@@ -95,7 +95,7 @@ export const command = defineCommand({
           try {
             // Write the receipt first, so that the lease is recorded before the password can be used.
             await receipt?.write(renderReceipt(role, credential));
-            if (format === 'github') await mask(context, credential, target);
+            if (format === 'github') await maskCredentialInGithubLog(context, credential, target);
             await sink.write(text);
           } finally {
             text.wipe();
@@ -220,7 +220,7 @@ function renderReceipt(role: string, { username, lease }: DatabaseCredential): S
   return Secret.fromText(`${JSON.stringify(receipt, null, 2)}\n`);
 }
 
-async function mask(
+async function maskCredentialInGithubLog(
   context: CommandContext,
   credential: DatabaseCredential,
   target: DatabaseAddress | undefined,
@@ -232,7 +232,7 @@ async function mask(
   await createGithubSecretMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
 }
 
-async function issueOnly(
+async function issueWithoutIdempotencyKey(
   { signal }: CommandContext,
   caller: ClusterSession,
   mount: string,

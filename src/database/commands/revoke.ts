@@ -33,7 +33,7 @@ interface Row extends RevocationByIdempotencyKeyResult {
   readonly unknown?: true;
 }
 
-function shown({ lease, at, unknown }: Row): readonly string[] {
+function formatRow({ lease, at, unknown }: Row): readonly string[] {
   if (lease === null)
     return ["a crashed job's lease", `its token was revoked at ${at}, which also revokes the credential`];
   return [
@@ -58,7 +58,7 @@ export const command = defineCommand({
   ],
   async run(context, values, ids) {
     const seconds = parseDurationSeconds('timeout', values.timeout ?? '1m');
-    const named = keyOf(values);
+    const named = parseIdempotencyKeyOptions(values);
     if ((named === undefined) === (ids.length === 0)) {
       throw new QuorateError('usage', 'specify either lease IDs, or --role with --idempotency-key');
     }
@@ -78,18 +78,18 @@ export const command = defineCommand({
               await import('../idempotency.ts')
             ).revokeByIdempotencyKey(caller, { ...named, ...limits, signal: context.signal }),
           ];
-    context.output.result({ revoked: rows }, () => formatTable(rows.map(shown)));
+    context.output.result({ revoked: rows }, () => formatTable(rows.map(formatRow)));
     return undefined;
   },
 });
 
-interface Named {
+interface IdempotencyKeyOptions {
   readonly mount: string;
   readonly role: string;
   readonly key: string;
 }
 
-function keyOf(values: OptionValues<typeof options>): Named | undefined {
+function parseIdempotencyKeyOptions(values: OptionValues<typeof options>): IdempotencyKeyOptions | undefined {
   const { role, mount } = values;
   const key = values['idempotency-key'];
   if (key === undefined && role === undefined) return undefined;

@@ -15,7 +15,7 @@ import {
 } from '../connection.ts';
 import {
   findConnectionsSharingDatabaseAccount,
-  type ConnectionSharingDatabaseAccount,
+  type SameAccountConnection,
   assertDatabaseAccountNotShared,
 } from '../root/find-connections-sharing-account.ts';
 import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate-root-password.ts';
@@ -112,7 +112,7 @@ export const command = defineCommand({
           `the database receives the new password in plaintext and may log it. To prevent that, first run: ${hiding}`,
         );
       }
-      const role = await roleFor(context, caller, values, connection);
+      const role = await selectTestRole(context, caller, values, connection);
       const target = await resolveConnectionAddress(context, connection, values, ca);
       const databases = await loadDatabaseDrivers();
       const oldFile = values['old-password-file'];
@@ -129,10 +129,10 @@ export const command = defineCommand({
           ...{ caller, connection, role, second, old, patience: patience * 1000, signal: context.signal },
           acceptSessions: values['accept-sessions'] === true,
           agree: () => requireConfirmation(context, values.yes === true, passwordQuestion(connection)),
-          agreeRepair: () => agreeRepair(context, values, connection),
+          agreeRepair: () => confirmRepair(context, values, connection),
           say: context.output.say,
         });
-        context.output.result(rotated, () => lines(context, rotated));
+        context.output.result(rotated, () => formatRotationResult(context, rotated));
         return undefined;
       } finally {
         await second.close();
@@ -169,7 +169,7 @@ async function assertNoOtherConnectionUsesAccount(
   {
     connection,
     described,
-  }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly ConnectionSharingDatabaseAccount[] },
+  }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly SameAccountConnection[] },
 ): Promise<void> {
   const { found, unseen } = await findConnectionsSharingDatabaseAccount(caller, connection, { signal: context.signal });
   await assertDatabaseAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
@@ -179,9 +179,9 @@ async function assertNoOtherConnectionUsesAccount(
   );
 }
 
-interface Described {
+interface SetupFileFacts {
   /** Connections in the setup files that use the same account. */
-  readonly described: readonly ConnectionSharingDatabaseAccount[];
+  readonly described: readonly SameAccountConnection[];
   /** The CA file named in this connection's setup file. */
   readonly ca: string | undefined;
 }
@@ -190,13 +190,13 @@ async function readSetups(
   context: CommandContext,
   files: readonly string[],
   connection: DatabaseConnectionConfig,
-): Promise<Described> {
+): Promise<SetupFileFacts> {
   if (files.length === 0) return { described: [], ca: undefined };
   const [{ loadDatabaseSetup }, { buildDatabaseAddressFromSetup }] = await Promise.all([
     import('../setup/schema.ts'),
     import('../setup/select-engine.ts'),
   ]);
-  const described: ConnectionSharingDatabaseAccount[] = [];
+  const described: SameAccountConnection[] = [];
   let own: string | undefined;
   for (const file of files) {
     const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, file));
@@ -209,7 +209,7 @@ async function readSetups(
 
 const OLD_PASSWORD_PROMPT = { question: 'Current password', instead: '--old-password-file' };
 
-async function roleFor(
+async function selectTestRole(
   context: CommandContext,
   caller: VaultSession,
   { role }: Values,
@@ -230,7 +230,7 @@ async function roleFor(
 const passwordQuestion = ({ username, name }: DatabaseConnectionConfig): string =>
   `Set a new password for ${username}, which only the server will know (connection ${name})?`;
 
-async function agreeRepair(
+async function confirmRepair(
   context: CommandContext,
   values: Values,
   { username, name }: DatabaseConnectionConfig,
@@ -246,7 +246,7 @@ async function agreeRepair(
   await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
 
-function lines(
+function formatRotationResult(
   { output: { paint } }: CommandContext,
   { account, outcome, proof }: RootRotationResult,
 ): readonly string[] {

@@ -17,7 +17,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import {
-  findStaleResourcesIfPermitted,
+  findStaleResourcesOrWarn,
   applyVaultSetupFile,
   type ServerSetupPlan,
 } from '../../cli/apply-vault-setup-file.ts';
@@ -67,7 +67,7 @@ export const command = defineCommand({
     await assertNoPolicyNameConflict(session, setup, changes, context.signal);
     const fresh = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
     if (fresh) await assertDatabasePluginInstalled(session, setup, context.signal);
-    const leftovers = await findStaleResourcesIfPermitted(context, 'auth roles and database roles', () =>
+    const leftovers = await findStaleResourcesOrWarn(context, 'auth roles and database roles', () =>
       findObsoleteDatabaseResources(session, setup, context.signal),
     );
     // Read the password before listing the changes, which can fill several screens.

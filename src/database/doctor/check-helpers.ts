@@ -45,7 +45,7 @@ export interface DatabaseDoctorCheckContext {
 }
 
 /** Checks, keyed by their subject. The key appears in the warning if the database does not allow the check. */
-export type NamedDatabaseChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
+export type DatabaseChecksBySubject = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
 
 interface ServerRole extends RoleTtls {
   readonly connection: string;

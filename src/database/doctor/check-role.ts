@@ -187,7 +187,7 @@ const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
     'Another mongos accepts a dropped user for up to 30 s: lower its userCacheInvalidationIntervalSecs, or use the same mongos as the Vault server.',
 };
 
-interface Ending {
+interface RevocationCheckRequest {
   readonly target: DatabaseAddress;
   readonly credential: DatabaseCredential;
   /** Whether the user could log in before the revocation. If not, a rejection afterwards proves nothing. */
@@ -196,7 +196,7 @@ interface Ending {
 
 async function checkRevocation(
   { caller, databases }: DatabaseDoctorRequest,
-  { target, credential, hasEntered }: Ending,
+  { target, credential, hasEntered }: RevocationCheckRequest,
   findings: Finding[],
 ): Promise<void> {
   const witness = await openDatabaseSessionMonitor(databases, target, credential);

@@ -2,12 +2,12 @@ import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.t
 import { errorFinding, type Finding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
 import {
-  reportPrivilegesAsExpected,
+  matchingPrivilegesFinding,
   type DatabaseRoleTemplateName,
   reportExpectedPrivilegesMissing,
 } from './privileges.ts';
 
-const FIX = 'Check the roles in the creation statement:';
+const FIX_PREFIX = 'Check the roles in the creation statement:';
 
 /** Compares the privileges that MongoDB reports for `database` with those expected of the role. */
 export async function checkMongodbPrivileges(
@@ -28,7 +28,7 @@ export async function checkMongodbPrivileges(
         errorFinding(
           'power',
           `the role has ${power}, which an application should not have`,
-          `${FIX} remove the role that grants this privilege.`,
+          `${FIX_PREFIX} remove the role that grants this privilege.`,
         ),
       );
   }
@@ -38,28 +38,28 @@ export async function checkMongodbPrivileges(
       warningFinding(
         'other-database',
         `the role also has access to ${others.join(', ')}`,
-        `${FIX} remove access that no job needs.`,
+        `${FIX_PREFIX} remove access that no job needs.`,
       ),
     );
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
   if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
-  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add read.`));
+  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add read.`));
   if (expectation === 'read-only' && writes)
-    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} grant only read.`));
+    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} grant only read.`));
   if (expectation !== 'read-only' && !writes)
-    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX} add readWrite.`));
+    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add readWrite.`));
   if (expectation !== 'migration' && changes)
     findings.push(
       errorFinding(
         'ddl',
         'the role can administer the database, which only a role with the migration template should do',
-        `${FIX} remove dbAdmin.`,
+        `${FIX_PREFIX} remove dbAdmin.`,
       ),
     );
   if (expectation === 'migration' && !changes)
-    findings.push(errorFinding('ddl', 'the migration role cannot change collections', `${FIX} add dbAdmin.`));
-  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
+    findings.push(errorFinding('ddl', 'the migration role cannot change collections', `${FIX_PREFIX} add dbAdmin.`));
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
 }
 
 /**

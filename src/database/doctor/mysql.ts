@@ -3,7 +3,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
@@ -14,7 +14,7 @@ import {
   type DatabaseDoctorRequest,
   undroppedTestObjectWarning,
   reportOpenSessionsOfDeletedUsers,
-  type NamedDatabaseChecks,
+  type DatabaseChecksBySubject,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
@@ -25,12 +25,12 @@ export function buildMysqlChecks({
   admin,
   pattern,
   keepsDefiners,
-}: DatabaseDoctorCheckContext): NamedDatabaseChecks {
+}: DatabaseDoctorCheckContext): DatabaseChecksBySubject {
   return {
-    'other databases': () => otherDatabases(session),
+    'other databases': () => checkWildcardGrants(session),
     'views and routines of dropped users': () =>
-      brokenObjects(admin ?? session, { isAdmin: admin !== undefined, pattern, keepsDefiners }),
-    ...(admin === undefined ? {} : { 'sessions of dropped users': () => sessionsWithoutUser(admin) }),
+      checkDefiners(admin ?? session, { isAdmin: admin !== undefined, pattern, keepsDefiners }),
+    ...(admin === undefined ? {} : { 'sessions of dropped users': () => checkSessionsOfDroppedUsers(admin) }),
   };
 }
 
@@ -38,7 +38,7 @@ export function buildMysqlChecks({
  * Checks for grants that match other databases. In a GRANT, `_` and `%` in a database name are wildcards unless escaped
  * with a backslash.
  */
-async function otherDatabases(session: DatabaseSession): Promise<readonly Finding[]> {
+async function checkWildcardGrants(session: DatabaseSession): Promise<readonly Finding[]> {
   const granted = await session.query(
     `SELECT DISTINCT table_schema AS name FROM information_schema.schema_privileges WHERE grantee = ${CURRENT_GRANTEE_SQL}`,
   );
@@ -47,7 +47,7 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
     const given = String(row['name']);
     const parts: readonly string[] = given.match(/\\?[^]/g) ?? [];
     if (!parts.includes('_') && !parts.includes('%')) return [];
-    const source = parts.map((part) => (part === '_' ? '.' : part === '%' ? '.*' : literal(part)));
+    const source = parts.map((part) => (part === '_' ? '.' : part === '%' ? '.*' : escapeGrantCharacter(part)));
     const pattern = new RegExp(`^${source.join('')}$`, 'is');
     const others = there.map((one) => String(one['name'])).filter((name) => name !== given && pattern.test(name));
     const fix = `In the role's GRANT statements, write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
@@ -66,18 +66,18 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
   });
 }
 
-const literal = (part: string): string => (part.at(-1) ?? '').replace(/[\\^$.*+?()[\]{}|/]/, '\\$&');
+const escapeGrantCharacter = (part: string): string => (part.at(-1) ?? '').replace(/[\\^$.*+?()[\]{}|/]/, '\\$&');
 
 /** Lists the objects that run with their definer's privileges. They fail for all users once the definer is dropped. */
-const DEFINED = `SELECT 'view' AS kind, table_schema AS place, table_name AS name, definer FROM information_schema.views
+const DEFINER_OBJECTS_SQL = `SELECT 'view' AS kind, table_schema AS place, table_name AS name, definer FROM information_schema.views
   UNION ALL SELECT lower(routine_type), routine_schema, routine_name, definer FROM information_schema.routines
   UNION ALL SELECT 'trigger', trigger_schema, trigger_name, definer FROM information_schema.triggers
   UNION ALL SELECT 'event', event_schema, event_name, definer FROM information_schema.events`;
 
 /** Returns the user part of `user@host`. A user name may contain an @, but a host cannot. */
-const nameOf = (account: string): string => account.slice(0, account.lastIndexOf('@'));
+const getAccountUserName = (account: string): string => account.slice(0, account.lastIndexOf('@'));
 
-async function brokenObjects(
+async function checkDefiners(
   session: DatabaseSession,
   {
     isAdmin,
@@ -88,17 +88,17 @@ async function brokenObjects(
   const users = isAdmin ? await session.query("SELECT concat(user, '@', host) AS name FROM mysql.user") : [];
   const known = new Set(users.map((row) => String(row['name'])));
   const rows = await session.query(
-    `SELECT * FROM (${DEFINED}) AS d WHERE place NOT IN ('sys', 'mysql') ORDER BY 1, 2, 3`,
+    `SELECT * FROM (${DEFINER_OBJECTS_SQL}) AS d WHERE place NOT IN ('sys', 'mysql') ORDER BY 1, 2, 3`,
   );
-  if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
+  if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(getAccountUserName(String(row['definer']))))) {
     const text =
       'a dynamic database user is the definer of some views, routines, triggers or events; only an administrator can check whether that user still exists';
     return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
-    const name = nameOf(definer);
-    const about = createCheckIdForObject('definer', `${String(row['place'])}.${String(row['name'])}`);
+    const name = getAccountUserName(definer);
+    const about = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
@@ -113,7 +113,7 @@ async function brokenObjects(
   });
 }
 
-async function sessionsWithoutUser(admin: DatabaseSession): Promise<readonly Finding[]> {
+async function checkSessionsOfDroppedUsers(admin: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await admin.query(
     `SELECT id FROM information_schema.processlist WHERE user NOT IN (SELECT user FROM mysql.user)
        AND user NOT IN ('system user', 'event_scheduler', 'unauthenticated user') ORDER BY 1`,
@@ -122,7 +122,7 @@ async function sessionsWithoutUser(admin: DatabaseSession): Promise<readonly Fin
   return reportOpenSessionsOfDeletedUsers(ids, 'As an administrator, run KILL for each session.');
 }
 
-interface Made {
+interface TestObject {
   readonly kind: 'view' | 'procedure';
   readonly name: string;
   readonly use: string;
@@ -152,11 +152,11 @@ export async function checkMysqlObjectsSurviveRevocation(
   }
   const quote = createIdentifierQuoter('mysql');
   const name = `${quote(schema)}.${quote(generateTestObjectName())}`;
-  const wanted: readonly (Made & { readonly make: string })[] = [
+  const wanted: readonly (TestObject & { readonly make: string })[] = [
     { kind: 'view', name, make: `CREATE VIEW ${name} AS SELECT 1 AS one`, use: `SELECT * FROM ${name}` },
     { kind: 'procedure', name, make: `CREATE PROCEDURE ${name}() SELECT 1`, use: `CALL ${name}()` },
   ];
-  const made: Made[] = [];
+  const made: TestObject[] = [];
   for (const one of wanted) if (await canExecuteSql(session, one.make)) made.push(one);
   if (made.length === 0) return;
   await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
@@ -186,7 +186,7 @@ export async function checkMysqlObjectsSurviveRevocation(
           : warningFinding(
               'definer',
               `every ${broken.join(' and ')} that a dynamic user creates fails after the user is revoked`,
-              FIX,
+              DEFINER_FIX,
             ),
       );
     } finally {
@@ -198,5 +198,5 @@ export async function checkMysqlObjectsSurviveRevocation(
   }
 }
 
-const FIX =
+const DEFINER_FIX =
   'Use a role from quorate db setup, which locks a user that is a DEFINER instead of dropping it. Or use a permanent DEFINER or SQL SECURITY INVOKER in migrations.';

@@ -5,7 +5,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { listMysqlDefiners } from '../mysql-accounts.ts';
@@ -34,7 +34,7 @@ export function getConnectionUsernamePattern(
  * The plugins' default username templates (OpenBao 2.7.2). MySQL's is truncated to 32 characters, which removes the
  * timestamp.
  */
-const DEFAULTS: Readonly<Record<Exclude<DatabaseEngine, 'redis'>, string | undefined>> = {
+const DEFAULT_USERNAME_TEMPLATES: Readonly<Record<Exclude<DatabaseEngine, 'redis'>, string | undefined>> = {
   postgresql: '{{printf "v-%s-%s-%s-%s" (.DisplayName | truncate 8) (.RoleName | truncate 8) (random 20) (unix_time)}}',
   mysql: undefined,
   // From Vault 1.14.0, whose template also replaces dots with hyphens.
@@ -44,14 +44,14 @@ const DEFAULTS: Readonly<Record<Exclude<DatabaseEngine, 'redis'>, string | undef
 /** Converts a username template to a pattern. Returns undefined if it has no timestamp or unsupported syntax. */
 export function parseUsernameTemplate(
   template: string | undefined,
-  engine: keyof typeof DEFAULTS,
+  engine: keyof typeof DEFAULT_USERNAME_TEMPLATES,
 ): UsernamePattern | undefined {
-  const text = template ?? DEFAULTS[engine];
+  const text = template ?? DEFAULT_USERNAME_TEMPLATES[engine];
   const [, format, rest] =
     /^\s*\{\{-?\s*printf "([^"\\]*)"((?:\s+(?:"[^"\\]*"|\([^()]*\)))*)\s*-?\}\}\s*$/.exec(text ?? '') ?? [];
   if (format === undefined || rest === undefined) return undefined;
   const values = [...rest.matchAll(/"([^"\\]*)"|\(([^()]*)\)/g)].map(([, literal, call]) =>
-    literal === undefined ? piece(call ?? '') : escapeRegExp(literal),
+    literal === undefined ? templateCallToPattern(call ?? '') : escapeRegExp(literal),
   );
   const parts = format.split('%s');
   if (parts.length !== values.length + 1 || parts.some((part) => part.includes('%'))) return undefined;
@@ -65,7 +65,7 @@ export function parseUsernameTemplate(
 }
 
 /** Converts one template expression to a regular expression, or returns undefined if it is unsupported. */
-function piece(call: string): string | undefined {
+function templateCallToPattern(call: string): string | undefined {
   const [first = '', ...filters] = call.split('|').map((one) => one.trim().replaceAll(/\s+/g, ' '));
   if (first === 'unix_time' && filters.length === 0) return '(?<time>[0-9]{9,11})';
   const [, count] = /^random ([0-9]{1,2})$/.exec(first) ?? [];
@@ -118,7 +118,7 @@ export async function findDynamicUsers(
     const locked = engine === 'mysql' && (await isLocked(session, name, host));
     // A locked definer is kept on purpose: its objects would fail without it.
     if (locked && definers.has(`${name}@${host}`)) continue;
-    users.push({ name, made: Number(made), hasSession: truth(row['busy']), canLogIn: truth(row['opens']) && !locked });
+    users.push({ name, made: Number(made), hasSession: isSqlTrue(row['busy']), canLogIn: isSqlTrue(row['opens']) && !locked });
   }
   return users;
 }
@@ -129,7 +129,7 @@ async function isLocked(session: DatabaseSession, name: string, host: string): P
   return /\bACCOUNT LOCK\b/.test(String(Object.values(made ?? {})[0]));
 }
 
-const truth = (value: unknown): boolean => value === true || Number(value) === 1;
+const isSqlTrue = (value: unknown): boolean => value === true || Number(value) === 1;
 
 /**
  * Newer users are ignored, because a credential being created has no lease yet. The name's timestamp and the lease's
@@ -165,7 +165,7 @@ export function reportOrphanedUsers(
 ): readonly Finding[] {
   if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((one) => {
-    const about = createCheckIdForObject('user', one.name);
+    const about = createNamedCheckId('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
     const state = one.hasSession ? ', and has an open session' : one.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${since}${state}`;
@@ -198,7 +198,7 @@ export async function dropDatabaseUser(
        AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)) AS anything`,
     [name],
   );
-  if (truth(owns?.['anything'])) return 'owner';
+  if (isSqlTrue(owns?.['anything'])) return 'owner';
   const quoted = createIdentifierQuoter('postgresql')(name);
   await session.query(`DROP OWNED BY ${quoted}`);
   await session.query(`DROP ROLE ${quoted}`);

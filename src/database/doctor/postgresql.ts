@@ -4,7 +4,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
@@ -14,7 +14,7 @@ import {
   type DatabaseDoctorRequest,
   undroppedTestObjectWarning,
   reportOpenSessionsOfDeletedUsers,
-  type NamedDatabaseChecks,
+  type DatabaseChecksBySubject,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
@@ -24,12 +24,12 @@ const quote = createIdentifierQuoter('postgresql');
 /** The maximum number of other databases to log in to. */
 const MAX_OTHER_DATABASES = 10;
 
-export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedDatabaseChecks {
+export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): DatabaseChecksBySubject {
   const { session, migrates } = check;
   return {
-    'other databases': () => otherDatabases(check),
-    'users that cannot be revoked': () => blockedUsers(check),
-    'sessions of dropped users': () => sessionsWithoutUser(session),
+    'other databases': () => checkOtherDatabases(check),
+    'users that cannot be revoked': () => checkUnrevokableUsers(check),
+    'sessions of dropped users': () => checkSessionsOfDroppedUsers(session),
     'access to new tables': () => (migrates ? checkReadersOfNewTables(session) : checkAccessToNewTables(session)),
   };
 }
@@ -38,7 +38,7 @@ export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedD
  * Checks whether the user can create tables in other databases. A role can be dropped only if it owns nothing in any
  * database, and revocation statements run in only one.
  */
-async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
+async function checkOtherDatabases({ session, openOther }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT datname AS name FROM pg_database
      WHERE datallowconn AND NOT datistemplate AND datname <> current_database()
@@ -61,7 +61,7 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
       if (schema === undefined) continue;
       findings.push(
         warningFinding(
-          createCheckIdForObject('other-database', name),
+          createNamedCheckId('other-database', name),
           `the role can also create tables in schema ${schema} of that database; a user that creates one cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
@@ -77,7 +77,7 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
  * Reports the connection's users that have objects or privileges in another database, which revocation statements
  * cannot reach.
  */
-async function blockedUsers({ session, pattern }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
+async function checkUnrevokableUsers({ session, pattern }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   if (pattern === undefined) return [];
   const rows = await session.query(
     `SELECT r.rolname AS name, d.datname AS place, count(*)::int AS things, bool_or(s.deptype = 'o') AS owns
@@ -92,14 +92,14 @@ async function blockedUsers({ session, pattern }: DatabaseDoctorCheckContext): P
       const things = formatCount(Number(row['things']), 'object', 'objects');
       const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
       return errorFinding(
-        createCheckIdForObject('blocked-user', name),
+        createNamedCheckId('blocked-user', name),
         `the user cannot be revoked, because it ${has} in the database ${place}`,
         `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
     });
 }
 
-async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly Finding[]> {
+async function checkSessionsOfDroppedUsers(session: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT pid::text AS id FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL ORDER BY 1`,
   );
@@ -138,7 +138,7 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warningFinding(createCheckIdForObject('new-tables', place), text, defaults(owner, place, readers));
+    return warningFinding(createNamedCheckId('new-tables', place), text, buildDefaultPrivilegesSql(owner, place, readers));
   });
 }
 
@@ -163,11 +163,11 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
-    return warningFinding(createCheckIdForObject('new-tables', place), text, defaults(owner, place, quote(reader)));
+    return warningFinding(createNamedCheckId('new-tables', place), text, buildDefaultPrivilegesSql(owner, place, quote(reader)));
   });
 }
 
-const defaults = (owner: string, place: string, readers: string): string =>
+const buildDefaultPrivilegesSql = (owner: string, place: string, readers: string): string =>
   `ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA ${quote(place)} GRANT SELECT ON TABLES TO ${readers}`;
 
 /**
@@ -185,7 +185,7 @@ export async function checkRevocationOfTableOwner(
   const handsOver = live.revocation.some((one) => /\b(?:REASSIGN|DROP)\s+OWNED\b/i.test(one));
   if (request.expectation !== 'migration') {
     // Do not create a test table: it would pass to an owner that this command cannot act as, and could not be dropped.
-    if (!handsOver) findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
+    if (!handsOver) findings.push(errorFinding('revocation', TABLE_OWNER_PROBLEM, TABLE_OWNER_FIX));
     return;
   }
   const quote = createIdentifierQuoter('postgresql');
@@ -214,7 +214,7 @@ export async function checkRevocationOfTableOwner(
     await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS / 3 });
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
-    findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
+    findings.push(errorFinding('revocation', TABLE_OWNER_PROBLEM, TABLE_OWNER_FIX));
     // A failed revocation is rolled back as a whole, so the user can still log in, although its session may be
     // terminated.
     await drop(credential, 'as itself').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
@@ -233,6 +233,6 @@ export async function checkRevocationOfTableOwner(
   }
 }
 
-const OWNS = 'a user that owns a table cannot be revoked: it stays in the database, and its lease gets stuck';
-const FIX_OWNS =
+const TABLE_OWNER_PROBLEM = 'a user that owns a table cannot be revoked: it stays in the database, and its lease gets stuck';
+const TABLE_OWNER_FIX =
   'The revocation statements of the role need REASSIGN OWNED BY and DROP OWNED BY before DROP ROLE, like those of quorate db setup.';

@@ -21,7 +21,7 @@ export interface SqlPrivileges {
 
 /** The maximum number of tables, and of schemas, to probe. */
 const MAX_PROBED_OBJECTS = 25;
-const SYSTEM = "('pg_catalog', 'information_schema', 'mysql', 'performance_schema', 'sys')";
+const SYSTEM_SCHEMAS_SQL = "('pg_catalog', 'information_schema', 'mysql', 'performance_schema', 'sys')";
 
 /**
  * Probes a credential's privileges in its session, without changing anything. Reads and writes use EXPLAIN, which
@@ -31,7 +31,7 @@ const SYSTEM = "('pg_catalog', 'information_schema', 'mysql', 'performance_schem
 export async function probeSqlPrivileges(session: DatabaseSession, engine: DatabaseEngine): Promise<SqlPrivileges> {
   const tables = await session.query(
     `SELECT table_schema AS s, table_name AS t FROM information_schema.tables
-     WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ${SYSTEM} ORDER BY 1, 2 LIMIT ${MAX_PROBED_OBJECTS}`,
+     WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ${SYSTEM_SCHEMAS_SQL} ORDER BY 1, 2 LIMIT ${MAX_PROBED_OBJECTS}`,
   );
   const quote = createIdentifierQuoter(engine);
   const [reads, writes]: [string[], string[]] = [[], []];
@@ -167,11 +167,11 @@ async function probeMysqlDdl(
   return { makes: [...makes], drops, powers };
 }
 
-const list = (names: readonly string[]): string =>
+const formatNameList = (names: readonly string[]): string =>
   `${names.slice(0, 3).join(', ')}${names.length > 3 ? ` and ${names.length - 3} more` : ''}`;
 
 const FIX_WRITE = "Revoke the write privileges from the role's group, or from PUBLIC.";
-const FIX_MAKE =
+const FIX_CREATE =
   'Revoke CREATE from the role. Before PostgreSQL 15, all users have it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
 
 /** Compares a role's probed privileges with those expected of it. */
@@ -180,7 +180,7 @@ export function evaluateSqlPrivileges(
   expectation: DatabaseRoleTemplateName | undefined,
 ): readonly Finding[] {
   const { reads, writes, makes, drops, powers } = rights;
-  const can = `reads ${count(reads)}, writes ${count(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : list(makes)}`;
+  const can = `reads ${formatTableCount(reads)}, writes ${formatTableCount(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : formatNameList(makes)}`;
   const findings: Finding[] = powers.map((power) =>
     errorFinding(
       'power',
@@ -199,7 +199,7 @@ export function evaluateSqlPrivileges(
     );
   }
   if (expectation === 'read-only' && writes.length > 0) {
-    findings.push(errorFinding('write', `the role should be read-only, but can write to ${list(writes)}`, FIX_WRITE));
+    findings.push(errorFinding('write', `the role should be read-only, but can write to ${formatNameList(writes)}`, FIX_WRITE));
   }
   if (expectation === 'read-write' && writes.length === 0) {
     findings.push(
@@ -211,9 +211,9 @@ export function evaluateSqlPrivileges(
     );
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {
-    const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${list(makes)}`;
+    const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${formatNameList(makes)}`;
     findings.push(
-      errorFinding('ddl', `the role ${where}, which only a role with the migration template should do`, FIX_MAKE),
+      errorFinding('ddl', `the role ${where}, which only a role with the migration template should do`, FIX_CREATE),
     );
   }
   if (expectation === 'migration' && makes.length === 0) {
@@ -221,10 +221,10 @@ export function evaluateSqlPrivileges(
       errorFinding('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
     );
   }
-  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
 }
 
-export const reportPrivilegesAsExpected = (expectation: DatabaseRoleTemplateName, can: string): Finding =>
+export const matchingPrivilegesFinding = (expectation: DatabaseRoleTemplateName, can: string): Finding =>
   okFinding('rights', `the privileges match the ${expectation} template: the role ${can}`);
 
 export const reportExpectedPrivilegesMissing = (can: string): Finding =>
@@ -234,5 +234,5 @@ export const reportExpectedPrivilegesMissing = (can: string): Finding =>
     'Specify the expected privileges with --setup FILE or --expect.',
   );
 
-const count = (names: readonly string[]): string =>
-  names.length === 0 ? 'no table' : names.length === 1 ? list(names) : `${names.length} tables`;
+const formatTableCount = (names: readonly string[]): string =>
+  names.length === 0 ? 'no table' : names.length === 1 ? formatNameList(names) : `${names.length} tables`;

@@ -3,7 +3,7 @@ import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.t
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding } from '../../core/diagnostic-finding.ts';
 import {
-  reportPrivilegesAsExpected,
+  matchingPrivilegesFinding,
   type DatabaseRoleTemplateName,
   reportExpectedPrivilegesMissing,
 } from './privileges.ts';
@@ -64,22 +64,22 @@ export async function checkRedisPrivileges(
     errorFinding(
       'power',
       `the role has access to ${power}, which an application should not have`,
-      `${FIX} append -@admin and -@dangerous.`,
+      `${FIX_PREFIX} append -@admin and -@dangerous.`,
     ),
   );
   const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
   if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
-  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add +@read.`));
+  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
-    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} remove +@write.`));
+    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} remove +@write.`));
   }
   if (expectation !== 'read-only' && !writes) {
-    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX} add +@write.`));
+    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add +@write.`));
   }
-  return findings.length > 0 ? findings : [reportPrivilegesAsExpected(expectation, can)];
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
 }
 
-const FIX = 'Check the ACL rules in the creation statement:';
+const FIX_PREFIX = 'Check the ACL rules in the creation statement:';
 
 /**
  * Returns the pattern of the plugins' upper-case user names: V, the token's display name, the role, 20 random

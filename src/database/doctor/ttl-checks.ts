@@ -4,7 +4,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
@@ -158,7 +158,7 @@ export function checkTokenLifetimes(
         ),
       ];
     }
-    const about = login.name === undefined ? 'login-ttl' : createCheckIdForObject('login-ttl', login.name);
+    const about = login.name === undefined ? 'login-ttl' : createNamedCheckId('login-ttl', login.name);
     const life = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
     if (jobLength !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLength) {
       const text = `the token expires after ${life}, revoking its credentials, but a job takes ${formatDuration(jobLength)}`;

@@ -33,7 +33,7 @@ export async function openMongodb(
     auth: { username: user, password: password.exposeText() },
     authSource: userDatabase,
     ...(replicaSet === undefined ? { directConnection: true } : { replicaSet }),
-    ...(tls === undefined ? { tls: false } : { ...accepted(tls), tls: true }),
+    ...(tls === undefined ? { tls: false } : { ...toDriverTlsOptions(tls), tls: true }),
     // A single connection, so that the credential has one session.
     maxPoolSize: 1,
     connectTimeoutMS: timeout,
@@ -61,7 +61,7 @@ export async function openMongodb(
           client.close().catch(() => undefined);
           throw errors.late(statementTimeout);
         }
-        if (codeOf(error) === UNAUTHORIZED) throw errors.notAllowed();
+        if (getErrorCode(error) === UNAUTHORIZED) throw errors.notAllowed();
         throw translateError(error, errors);
       }
     },
@@ -76,11 +76,11 @@ type Tls = NonNullable<Awaited<ReturnType<typeof buildDatabaseTlsOptions>>>;
 /**
  * Selects the TLS options that the driver accepts: it rejects unknown ones. Node's default minimum is already TLS 1.2.
  */
-function accepted({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoClientOptions {
+function toDriverTlsOptions({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoClientOptions {
   return omitUndefined({ ca, rejectUnauthorized, checkServerIdentity });
 }
 
-const codeOf = (error: unknown): number | string | undefined =>
+const getErrorCode = (error: unknown): number | string | undefined =>
   error instanceof MongoServerError ? error.code : undefined;
 
 /** Returns the innermost cause. The driver wraps system errors, sometimes twice. */
@@ -90,7 +90,7 @@ function rootCause(error: unknown): unknown {
 }
 
 function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
-  const code = codeOf(error);
+  const code = getErrorCode(error);
   if (code === undefined || UNAVAILABLE_CODES.has(code)) {
     const cause = rootCause(error);
     return errors.unreachable((cause as { readonly code?: unknown }).code, connectionFailureHint(cause));

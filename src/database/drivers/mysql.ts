@@ -15,9 +15,9 @@ import {
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Error codes of a rejected login: wrong password, auth plugin, locked account (MySQL, MariaDB), expired password. */
-const DENIED: ReadonlySet<number> = new Set([1045, 1698, 3118, 4151, 1820, 1862]);
+const LOGIN_DENIED_CODES: ReadonlySet<number> = new Set([1045, 1698, 3118, 4151, 1820, 1862]);
 /** Error codes for a missing privilege on a database, table, column or routine, or a missing global privilege. */
-const NOT_ALLOWED: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, 1370]);
+const PRIVILEGE_DENIED_CODES: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, 1370]);
 /** Lock wait timeout; max_statement_time exceeded (MariaDB). */
 const TIMEOUT_CODES: ReadonlySet<number> = new Set([1205, 1969]);
 /** Too many connections; shutting down. */
@@ -26,7 +26,7 @@ const UNAVAILABLE_CODES: ReadonlySet<number> = new Set([1040, 1053, 1203]);
 /** Error codes for the connection limit of the server or of one account. */
 const CONNECTION_LIMIT_CODES: ReadonlySet<number> = new Set([1040, 1203]);
 /** Error codes for read-only mode: by a server option, in a read-only transaction, or on a replica. */
-const READ_ONLY: ReadonlySet<number> = new Set([1290, 1792, 1836]);
+const READ_ONLY_CODES: ReadonlySet<number> = new Set([1290, 1792, 1836]);
 
 /** Opens a MariaDB or MySQL session. Throws as `DatabaseConnector.open`. */
 export async function openMysql(
@@ -45,7 +45,7 @@ export async function openMysql(
       password: password.exposeText(),
       ...(target.database === '' ? {} : { database: target.database }),
       ...(ssl === undefined ? {} : { ssl: sslOptions(ssl, target) }),
-      ...(target.tls === 'verify-full' && isIP(target.host) !== 0 ? { stream: () => namedSocket(target) } : {}),
+      ...(target.tls === 'verify-full' && isIP(target.host) !== 0 ? { stream: () => connectSocketWithHost(target) } : {}),
       connectTimeout: timeout,
       // Otherwise the driver generates its parsers with `new Function`.
       disableEval: true,
@@ -57,7 +57,7 @@ export async function openMysql(
       return connect(undefined);
     });
     connection.on('error', () => undefined);
-    return session(connection, errors, statementTimeout);
+    return createSession(connection, errors, statementTimeout);
   } catch (error) {
     throw translateError(error, errors);
   }
@@ -81,18 +81,18 @@ function sslOptions(
  * names to TLS, not IP addresses, and Node then verifies against `localhost` (observed on mysql2 3.24.6: a certificate
  * for localhost passed for any address).
  */
-function namedSocket({ host, port }: DatabaseAddress): Socket {
+function connectSocketWithHost({ host, port }: DatabaseAddress): Socket {
   return Object.assign(connectSocket(port, host).setNoDelay(true), { _host: host });
 }
 
-function session(connection: mysql.Connection, errors: DatabaseErrorFactory, limit: number): DatabaseSession {
+function createSession(connection: mysql.Connection, errors: DatabaseErrorFactory, limit: number): DatabaseSession {
   const ask = (sql: string, values: readonly unknown[] = []): Promise<[mysql.QueryResult, mysql.FieldPacket[]]> =>
     connection.query({ sql, values: [...values], timeout: getClientTimeoutMs(limit) });
   let settled = false;
   return {
     async query(sql, values = []) {
       try {
-        if (!settled) await ask(settings(limit));
+        if (!settled) await ask(buildSessionSettingsSql(limit));
         settled = true;
         const [rows] = await ask(sql, values);
         return Array.isArray(rows) ? (rows as unknown as readonly DatabaseRow[]) : [];
@@ -101,7 +101,7 @@ function session(connection: mysql.Connection, errors: DatabaseErrorFactory, lim
         // Discard the connection, so that a late response is never read.
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') connection.destroy();
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || TIMEOUT_CODES.has(Number(errno))) throw errors.late(limit);
-        if (NOT_ALLOWED.has(Number(errno))) throw errors.notAllowed();
+        if (PRIVILEGE_DENIED_CODES.has(Number(errno))) throw errors.notAllowed();
         throw translateError(error, errors);
       }
     },
@@ -116,7 +116,7 @@ function session(connection: mysql.Connection, errors: DatabaseErrorFactory, lim
  * backslashes, which is wrong under NO_BACKSLASH_ESCAPES. It also limits lock waits and, in MariaDB, the whole
  * statement's duration.
  */
-function settings(limit: number): string {
+function buildSessionSettingsSql(limit: number): string {
   const seconds = limit / 1000;
   return `SET SESSION sql_mode = '', lock_wait_timeout = ${Math.ceil(seconds)} /*M! , max_statement_time = ${seconds} */`;
 }
@@ -130,10 +130,10 @@ function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateEr
       CONNECTION_LIMIT_CODES.has(Number(errno)) ? CONNECTION_LIMIT_HINT : connectionFailureHint(error),
     );
   }
-  if (DENIED.has(errno)) {
+  if (LOGIN_DENIED_CODES.has(errno)) {
     const hint =
       'Check that the credential is still valid, and that the user may log in from this machine without a client certificate.';
     return errors.refused(errno, hint);
   }
-  return errors.failed(errno, READ_ONLY.has(errno));
+  return errors.failed(errno, READ_ONLY_CODES.has(errno));
 }

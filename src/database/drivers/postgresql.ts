@@ -15,7 +15,7 @@ import {
 import { isHostnameMismatchError, isUntrustedCaError, connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** https://www.postgresql.org/docs/current/errcodes-appendix.html: class 28 is "invalid authorization". */
-const DENIED = /^28/;
+const LOGIN_DENIED_STATES = /^28/;
 /**
  * SQLSTATEs for a shutdown, crash or startup, too many connections, and any pooler error about a missing connection.
  */
@@ -25,11 +25,11 @@ const READ_ONLY = '25006';
 /**
  * PgBouncer's messages for a rejected login, which has the same SQLSTATE as its connection errors (observed on 1.18).
  */
-const POOLER_DENIES = /^(?:no such user|(?:SASL|password) authentication failed)/;
+const POOLER_LOGIN_DENIED_PATTERN = /^(?:no such user|(?:SASL|password) authentication failed)/;
 /** query_canceled: by statement_timeout, or by an administrator. */
 const CANCELLED = '57014';
 /** insufficient_privilege, for a statement. */
-const NOT_ALLOWED = '42501';
+const INSUFFICIENT_PRIVILEGE = '42501';
 /** Matches any SQLSTATE, which shows that the server responded. */
 const SQLSTATE = /^[0-9A-Z]{5}$/;
 
@@ -69,16 +69,16 @@ export async function openPostgresql(
   };
   try {
     const client = await connect(tls).catch((error: unknown) => {
-      if (target.tls !== 'prefer' || !saysNoTls(error)) throw error;
+      if (target.tls !== 'prefer' || !isTlsUnsupportedError(error)) throw error;
       return connect(undefined);
     });
-    return session(client, target, statementTimeout);
+    return createSession(client, target, statementTimeout);
   } catch (error) {
     throw translateError(error, target);
   }
 }
 
-function session(client: pg.Client, target: DatabaseAddress, limit: number): DatabaseSession {
+function createSession(client: pg.Client, target: DatabaseAddress, limit: number): DatabaseSession {
   let limited = false;
   return {
     async query(sql, values = []) {
@@ -89,14 +89,14 @@ function session(client: pg.Client, target: DatabaseAddress, limit: number): Dat
         const { rows } = await client.query<DatabaseRow>(sql, [...values]);
         return rows;
       } catch (error) {
-        if (isLate(error)) {
+        if (isQueryTimeout(error)) {
           // Discard the connection, so that a late response is never read.
           client.connection.stream.destroy();
-          throw errorsOf(target).late(limit);
+          throw createErrorFactory(target).late(limit);
         }
         const { code } = error as { readonly code?: unknown };
-        if (code === CANCELLED) throw errorsOf(target).late(limit);
-        if (code === NOT_ALLOWED) throw errorsOf(target).notAllowed();
+        if (code === CANCELLED) throw createErrorFactory(target).late(limit);
+        if (code === INSUFFICIENT_PRIVILEGE) throw createErrorFactory(target).notAllowed();
         throw translateError(error, target);
       }
     },
@@ -107,47 +107,47 @@ function session(client: pg.Client, target: DatabaseAddress, limit: number): Dat
 }
 
 /** Reports whether the error is the driver's own query timeout, which has no code. */
-function isLate(error: unknown): boolean {
+function isQueryTimeout(error: unknown): boolean {
   return error instanceof Error && error.message === 'Query read timeout';
 }
 
-function saysNoTls(error: unknown): boolean {
+function isTlsUnsupportedError(error: unknown): boolean {
   return error instanceof Error && error.message.includes('does not support SSL');
 }
 
-const ANY_NAME = 'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
+const CLIENT_CERT_MODE_HINT = 'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
 
-const errorsOf = (target: DatabaseAddress): DatabaseErrorFactory => new DatabaseErrorFactory('PostgreSQL', target);
+const createErrorFactory = (target: DatabaseAddress): DatabaseErrorFactory => new DatabaseErrorFactory('PostgreSQL', target);
 
 function translateError(error: unknown, target: DatabaseAddress): QuorateError {
-  const errors = errorsOf(target);
+  const errors = createErrorFactory(target);
   const code = (error as { readonly code?: unknown }).code;
-  const isPoolers = code === '08P01' && error instanceof Error && POOLER_DENIES.test(error.message);
+  const isPoolers = code === '08P01' && error instanceof Error && POOLER_LOGIN_DENIED_PATTERN.test(error.message);
   if (typeof code !== 'string' || !SQLSTATE.test(code) || (UNAVAILABLE_STATES.test(code) && !isPoolers)) {
     return errors.unreachable(
       code,
       code === TOO_MANY_CONNECTIONS ? CONNECTION_LIMIT_HINT : connectionFailureHint(error),
     );
   }
-  if (!DENIED.test(code) && !isPoolers) return errors.failed(code, code === READ_ONLY);
+  if (!LOGIN_DENIED_STATES.test(code) && !isPoolers) return errors.failed(code, code === READ_ONLY);
   // The credential itself was not checked. If the server's messages are in another language, the general hint applies.
   if (error instanceof Error && error.message.includes('valid client certificate')) {
     const { host, port } = target;
     return new QuorateError('database-unreachable', `PostgreSQL at ${host}:${port} requires a client certificate`, {
-      hint: `Set PGSSLCERT and PGSSLKEY, which libpq programs also read. ${ANY_NAME}`,
+      hint: `Set PGSSLCERT and PGSSLKEY, which libpq programs also read. ${CLIENT_CERT_MODE_HINT}`,
     });
   }
   return errors.refused(
     code,
     target.clientCertificate === undefined
       ? 'Check that the credential is still valid, and that pg_hba.conf allows this machine.'
-      : `Check that the credential is still valid. ${ANY_NAME}`,
+      : `Check that the credential is still valid. ${CLIENT_CERT_MODE_HINT}`,
   );
 }
 
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 /** The driver's connection, with members that its type declarations omit. */
-type Wire = pg.Connection & {
+type DriverConnection = pg.Connection & {
   connect(port: number, host: string): void;
   requestSsl(): void;
   readonly stream: TLSSocket;
@@ -162,7 +162,7 @@ export async function isPostgresqlCertificateTrusted(target: DatabaseAddress): P
   if (target.engine !== 'postgresql') return undefined;
   const ssl = await buildDatabaseTlsOptions(target);
   if (ssl === undefined) return undefined;
-  const wire = new pg.Connection({ ssl }) as Wire;
+  const wire = new pg.Connection({ ssl }) as DriverConnection;
   const timer = setTimeout(() => wire.emit('end'), HANDSHAKE_TIMEOUT_MS);
   try {
     return await new Promise((resolve) => {

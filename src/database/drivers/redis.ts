@@ -13,7 +13,7 @@ import {
 import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Error codes for a wrong name or password, a disabled user, or a remote login to a server in protected mode. */
-const DENIED: ReadonlySet<string> = new Set(['WRONGPASS', 'NOAUTH', 'DENIED']);
+const LOGIN_DENIED_CODES: ReadonlySet<string> = new Set(['WRONGPASS', 'NOAUTH', 'DENIED']);
 /** Error codes of a server that is temporarily unavailable: loading its data, or a replica without its master. */
 const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['LOADING', 'MASTERDOWN', 'TRYAGAIN']);
 
@@ -94,21 +94,21 @@ function buildSocketOptions(
 }
 
 /** Returns the error code, which is the first word of an error reply, or undefined if the database did not reply. */
-function codeOf(error: unknown): string | undefined {
+function getErrorCode(error: unknown): string | undefined {
   return error instanceof ErrorReply ? /^[A-Z]+/.exec(error.message)?.[0] : undefined;
 }
 
 /** Reports whether the user may not run the command at all, as opposed to not on these keys. */
 function isNotAllowed(error: unknown): boolean {
-  return codeOf(error) === 'NOPERM' && /\bto run\b/.test((error as Error).message);
+  return getErrorCode(error) === 'NOPERM' && /\bto run\b/.test((error as Error).message);
 }
 
 function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
-  const code = codeOf(error);
+  const code = getErrorCode(error);
   if (code === undefined || UNAVAILABLE_CODES.has(code)) {
     return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, connectionFailureHint(error));
   }
-  if (DENIED.has(code)) {
+  if (LOGIN_DENIED_CODES.has(code)) {
     const hint = 'Check that the credential is still valid. Redis loses unsaved ACL users when it restarts.';
     return errors.refused(code, hint);
   }

@@ -37,7 +37,7 @@ async function clientOptions(files: {
 }
 
 /** Node's error codes for a certificate from an untrusted CA. */
-const UNTRUSTED =
+const UNTRUSTED_CA_CODES =
   /^(?:UNABLE_TO_(?:GET_ISSUER_CERT(?:_LOCALLY)?|VERIFY_LEAF_SIGNATURE)|(?:DEPTH_ZERO_SELF_SIGNED|SELF_SIGNED)_CERT(?:_IN_CHAIN)?)$/;
 
 /** The messages of the same errors. The MySQL driver replaces Node's code with its own. */
@@ -45,7 +45,7 @@ const UNTRUSTED_TEXT = /self.signed certificate|unable to (?:get (?:local )?issu
 
 export function isUntrustedCaError(error: unknown): boolean {
   const { code, message } = (error ?? {}) as { readonly code?: unknown; readonly message?: unknown };
-  return UNTRUSTED.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)));
+  return UNTRUSTED_CA_CODES.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)));
 }
 
 /** Reports whether the certificate is from a trusted CA, but for a different host name. */

@@ -2,9 +2,9 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 
-const PG_LOGIN = ['PGUSER', 'PGPASSWORD', 'PGPASSFILE', 'PGSERVICE', 'PGSERVICEFILE'];
-const PG_PLACE = ['PGHOST', 'PGHOSTADDR', 'PGPORT', 'PGDATABASE'];
-const MYSQL_PLACE = ['MYSQL_HOST', 'MYSQL_TCP_PORT', 'MYSQL_UNIX_PORT', 'MARIADB_UNIX_PORT'];
+const PG_CREDENTIAL_VARIABLES = ['PGUSER', 'PGPASSWORD', 'PGPASSFILE', 'PGSERVICE', 'PGSERVICEFILE'];
+const PG_ADDRESS_VARIABLES = ['PGHOST', 'PGHOSTADDR', 'PGPORT', 'PGDATABASE'];
+const MYSQL_ADDRESS_VARIABLES = ['MYSQL_HOST', 'MYSQL_TCP_PORT', 'MYSQL_UNIX_PORT', 'MARIADB_UNIX_PORT'];
 
 /**
  * Variables that would make libpq, MySQL or MariaDB clients log in as another user or to another server. Variables for
@@ -14,11 +14,11 @@ const MYSQL_PLACE = ['MYSQL_HOST', 'MYSQL_TCP_PORT', 'MYSQL_UNIX_PORT', 'MARIADB
  * https://dev.mysql.com/doc/refman/8.4/en/environment-variables.html
  */
 const CONFLICTING_VARIABLES: readonly { readonly to: readonly string[]; readonly are: readonly string[] }[] = [
-  { to: PG_LOGIN, are: PG_LOGIN },
+  { to: PG_CREDENTIAL_VARIABLES, are: PG_CREDENTIAL_VARIABLES },
   // A service also specifies the address.
-  { to: ['PGHOST', 'PGSERVICE'], are: PG_PLACE },
+  { to: ['PGHOST', 'PGSERVICE'], are: PG_ADDRESS_VARIABLES },
   { to: ['MYSQL_PWD', 'MYSQL_HOME'], are: ['MYSQL_PWD'] },
-  { to: ['MYSQL_HOST', 'MYSQL_HOME'], are: MYSQL_PLACE },
+  { to: ['MYSQL_HOST', 'MYSQL_HOME'], are: MYSQL_ADDRESS_VARIABLES },
   // valkey-cli prefers its own variable.
   { to: ['REDISCLI_AUTH'], are: ['VALKEYCLI_AUTH'] },
 ];
@@ -57,7 +57,7 @@ export async function assertNoConflictingMyCnf(
     if (code === 'ENOENT' || code === 'ENOTDIR') return '';
     throw myCnfConflictError('cannot be read to check for conflicts');
   });
-  if (text.split('\n').some(decides)) throw myCnfConflictError('sets user, host or TLS options');
+  if (text.split('\n').some(setsConnectionOption)) throw myCnfConflictError('sets user, host or TLS options');
 }
 
 function myCnfConflictError(what: string): QuorateError {
@@ -70,7 +70,7 @@ function myCnfConflictError(what: string): QuorateError {
  * Reports whether an option file line sets a connection option or includes another file. Clients treat - and _ alike,
  * and accept a prefix of an option's name.
  */
-function decides(line: string): boolean {
+function setsConnectionOption(line: string): boolean {
   const text = line.trim();
   if (/^!\s*include/.test(text)) return true;
   if (/^[#;[]/.test(text)) return false;

@@ -116,7 +116,7 @@ export function buildCredentialVariables(
 ): ReadonlyMap<string, string> {
   const variables = new Map<string, string>();
   for (const [name, source] of Object.entries(mapping)) {
-    const value = valueOf(fields, source);
+    const value = getFieldValue(fields, source);
     if (value === undefined) continue;
     if (value.includes('\0')) throw unrepresentableValueError('a variable', 'a NUL');
     variables.set(name, value);
@@ -124,7 +124,7 @@ export function buildCredentialVariables(
   return variables;
 }
 
-function valueOf(fields: CredentialFields, source: CredentialFieldName): string | undefined {
+function getFieldValue(fields: CredentialFields, source: CredentialFieldName): string | undefined {
   const { username, password, target, lease } = fields;
   switch (source) {
     case 'username':
@@ -167,20 +167,20 @@ export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseAddre
     const login = `${percentEncode(fields.username)}:${percentEncode(fields.password)}`;
     return `${tls === 'disable' ? 'redis' : 'rediss'}://${login}@${urlHost(host)}:${port}/${database}`;
   }
-  if (engine === 'mongodb') return `${urlStart(fields, target)}?${mongodbOptions(target)}`;
+  if (engine === 'mongodb') return `${buildUrlWithoutQuery(fields, target)}?${mongodbOptions(target)}`;
   const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'mysql')
-    return `${urlStart(fields, target)}?ssl-mode=${toMysqlSslMode(tls)}${authority('ssl-ca')}${mysql2Tls(target)}`;
+    return `${buildUrlWithoutQuery(fields, target)}?ssl-mode=${toMysqlSslMode(tls)}${authority('ssl-ca')}${mysql2Tls(target)}`;
   const sessions = target.sessions === undefined ? '' : `&target_session_attrs=${percentEncode(target.sessions)}`;
-  return `${urlStart(fields, target)}?sslmode=${tls}${authority('sslrootcert')}${sessions}`;
+  return `${buildUrlWithoutQuery(fields, target)}?sslmode=${tls}${authority('sslrootcert')}${sessions}`;
 }
 
-function urlStart({ username, password }: CredentialFields, target: DatabaseAddress): string {
-  const at = `${urlPlaces(target)}/${percentEncode(target.database)}`;
+function buildUrlWithoutQuery({ username, password }: CredentialFields, target: DatabaseAddress): string {
+  const at = `${formatUrlHosts(target)}/${percentEncode(target.database)}`;
   return `${target.engine}://${percentEncode(username)}:${percentEncode(password)}@${at}`;
 }
 
-const urlPlaces = (target: DatabaseAddress): string =>
+const formatUrlHosts = (target: DatabaseAddress): string =>
   listDatabaseHosts(target)
     .map(({ host, port }) => `${urlHost(host)}:${port}`)
     .join(',');
@@ -196,11 +196,11 @@ const MAX_INLINE_CA_BYTES = 64 * 1024;
 function mysql2Tls({ tls, caFile }: DatabaseAddress): string {
   if (tls === 'disable' || tls === 'prefer') return '';
   const ssl = tls === 'require' ? { rejectUnauthorized: false } : { verifyIdentity: tls === 'verify-full' };
-  const ca = tls === 'require' || caFile === undefined ? undefined : readAuthority(caFile);
+  const ca = tls === 'require' || caFile === undefined ? undefined : readInlineCa(caFile);
   return `&ssl=${percentEncode(JSON.stringify({ ...ssl, ca }))}`;
 }
 
-function readAuthority(file: string): string | undefined {
+function readInlineCa(file: string): string | undefined {
   try {
     const text = extractCertificates(readFileSync(file)).join('\n');
     return text === '' || text.length > MAX_INLINE_CA_BYTES ? undefined : text;
@@ -219,13 +219,13 @@ function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
   const accept = tls === 'require' ? 'accept_invalid_certs' : 'strict';
   const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
-  if (engine === 'redis' || engine === 'mongodb') throw noUrl('Prisma');
+  if (engine === 'redis' || engine === 'mongodb') throw unsupportedUrlError('Prisma');
   if (listDatabaseHosts(target).length > 1) {
     throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
       hint: 'Pass a single host with --target. The credential was revoked.',
     });
   }
-  const start = urlStart(fields, target);
+  const start = buildUrlWithoutQuery(fields, target);
   if (engine === 'postgresql') {
     if (tls === 'disable' || tls === 'prefer') return `${start}?sslmode=${tls}`;
     return `${start}?sslmode=require&sslaccept=${accept}${authority('sslcert')}${authority('sslrootcert')}`;
@@ -241,12 +241,12 @@ function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
  */
 function jdbcUrl(target: DatabaseAddress): string {
   const { engine, host, database, tls, caFile, sessions = '' } = target;
-  if (engine === 'redis' || engine === 'mongodb') throw noUrl('JDBC');
+  if (engine === 'redis' || engine === 'mongodb') throw unsupportedUrlError('JDBC');
   if (host.startsWith('/')) throw unsupportedByJdbcError('sockets');
   if (engine === 'mysql') return mariadbUrl(target);
   const authority = caFile === undefined ? '' : `&sslrootcert=${percentEncode(caFile)}`;
   const type = Object.hasOwn(SERVER_TYPES, sessions) ? `&targetServerType=${SERVER_TYPES[sessions] ?? ''}` : '';
-  return `jdbc:postgresql://${urlPlaces(target)}/${percentEncode(database)}?sslmode=${tls}${authority}${type}`;
+  return `jdbc:postgresql://${formatUrlHosts(target)}/${percentEncode(database)}?sslmode=${tls}${authority}${type}`;
 }
 
 /** Maps libpq's target_session_attrs to pgjdbc's targetServerType. */
@@ -272,7 +272,7 @@ function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): str
   return `jdbc:mariadb://${urlHost(host)}:${port}/${database}?sslMode=${mode}${authority}`;
 }
 
-function noUrl(kind: string): QuorateError {
+function unsupportedUrlError(kind: string): QuorateError {
   return new QuorateError('usage', `${kind} URLs are not available for Redis and MongoDB`, {
     hint: 'Use the plain connection URL (url) instead. The credential was revoked.',
   });
@@ -332,8 +332,8 @@ function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: Dat
   return [...options].map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&');
 }
 
-const ALL = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies readonly DatabaseEngine[];
-const SQL = ['postgresql', 'mysql'] as const;
+const ALL_ENGINES = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies readonly DatabaseEngine[];
+const SQL_ENGINES = ['postgresql', 'mysql'] as const;
 
 /** The database types whose clients read each preset's variables. */
 const PRESET_ENGINES: Readonly<Record<DatabaseEnvPresetName, readonly DatabaseEngine[]>> = {
@@ -341,11 +341,11 @@ const PRESET_ENGINES: Readonly<Record<DatabaseEnvPresetName, readonly DatabaseEn
   mysql: ['mysql'],
   redis: ['redis'],
   mongodb: ['mongodb'],
-  url: ALL,
-  prisma: SQL,
-  spring: SQL,
-  flyway: SQL,
-  plain: ALL,
+  url: ALL_ENGINES,
+  prisma: SQL_ENGINES,
+  spring: SQL_ENGINES,
+  flyway: SQL_ENGINES,
+  plain: ALL_ENGINES,
 };
 
 /** The database types that each output of `db exec` and `db creds` supports. An unlisted output supports all. */
@@ -353,12 +353,12 @@ const KIND_ENGINES: Readonly<Record<string, readonly DatabaseEngine[]>> = {
   '--file pgpass': ['postgresql'],
   '--file pg-service': ['postgresql'],
   '--file my.cnf': ['mysql'],
-  '--file json': ALL,
+  '--file json': ALL_ENGINES,
   '--format pgpass': ['postgresql'],
   '--format my.cnf': ['mysql'],
-  '--format env': ALL,
-  '--format url': ALL,
-  '--format json': ALL,
+  '--format env': ALL_ENGINES,
+  '--format url': ALL_ENGINES,
+  '--format json': ALL_ENGINES,
 };
 
 const ENGINE_NAMES: Readonly<Record<DatabaseEngine, string>> = {
@@ -386,24 +386,24 @@ export function assertOutputOptionsMatchDatabase(
 ): void {
   if (kind !== undefined && KIND_ENGINES[kind]?.includes(engine) === false) {
     const [option = ''] = kind.split(' ');
-    throw unfit(
+    throw inapplicableOptionError(
       kind,
       engine,
-      fitting(KIND_ENGINES, engine).filter((one) => one.startsWith(`${option} `)),
+      listOptionsForEngine(KIND_ENGINES, engine).filter((one) => one.startsWith(`${option} `)),
     );
   }
-  const fits = fitting(PRESET_ENGINES, engine);
+  const fits = listOptionsForEngine(PRESET_ENGINES, engine);
   if (hasNames || presets.length === 0 || presets.some((one) => fits.includes(one))) return;
   const options = (names: readonly string[]): readonly string[] => names.map((one) => `--preset ${one}`);
-  throw unfit(options(presets).join(' '), engine, options(fits));
+  throw inapplicableOptionError(options(presets).join(' '), engine, options(fits));
 }
 
-const fitting = (
+const listOptionsForEngine = (
   table: Readonly<Record<string, readonly DatabaseEngine[]>>,
   engine: DatabaseEngine,
 ): readonly string[] => Object.keys(table).filter((one) => table[one]?.includes(engine) === true);
 
-function unfit(what: string, engine: DatabaseEngine, others: readonly string[]): QuorateError {
+function inapplicableOptionError(what: string, engine: DatabaseEngine, others: readonly string[]): QuorateError {
   return new QuorateError('usage', `${what} does not apply to this role's database, which is ${ENGINE_NAMES[engine]}`, {
     hint: `Omit the option, or use one of ${others.join(', ')}.`,
   });

@@ -23,23 +23,23 @@ export function renderCredentialText(
 ): string {
   switch (format) {
     case 'env':
-      return lines(
+      return joinLines(
         [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `export ${name}=${shellQuote(value)}`),
       );
     case 'dotenv':
-      return lines(
+      return joinLines(
         [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `${name}=${dotenvQuote(value)}`),
       );
     case 'gitlab':
-      return lines(
+      return joinLines(
         [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `${name}=${gitlabValue(value)}`),
       );
     case 'github':
       return [...buildCredentialVariables(fields, mapping)].map(([name, value]) => githubBlock(name, value)).join('');
     case 'url':
-      return lines([buildDatabaseUrl(fields, known(fields))]);
+      return joinLines([buildDatabaseUrl(fields, requireTarget(fields))]);
     case 'pgpass':
-      return lines(pgpass(fields));
+      return joinLines(pgpass(fields));
     case 'my.cnf':
       return myCnf(fields);
     case 'pg-service':
@@ -47,9 +47,9 @@ export function renderCredentialText(
   }
 }
 
-const lines = (all: readonly string[]): string => all.map((line) => `${line}\n`).join('');
+const joinLines = (all: readonly string[]): string => all.map((line) => `${line}\n`).join('');
 
-function known({ target }: CredentialFields): NonNullable<CredentialFields['target']> {
+function requireTarget({ target }: CredentialFields): NonNullable<CredentialFields['target']> {
   if (target !== undefined) return target;
   throw new QuorateError('database-target-unknown', "the database's address is unknown", {
     hint: 'Pass the address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://...)',
@@ -99,7 +99,7 @@ function githubBlock(name: string, value: string): string {
  * line, because libpq looks up its default socket folder, which depends on its build, under that name.
  */
 function pgpass(fields: CredentialFields): readonly string[] {
-  const target = known(fields);
+  const target = requireTarget(fields);
   const { database } = target;
   const places = listDatabaseHosts(target).flatMap(({ host, port }) =>
     (host.startsWith('/') ? [host, 'localhost'] : [host]).map((name) => [name, port] as const),
@@ -113,7 +113,7 @@ function pgpass(fields: CredentialFields): readonly string[] {
 
 /** Renders a section of a connection service file. libpq reads each line literally, except for trailing whitespace. */
 function pgService(fields: CredentialFields): string {
-  const target = known(fields);
+  const target = requireTarget(fields);
   const { username: user, password } = fields;
   const entries = {
     host: target.host,
@@ -132,7 +132,7 @@ function pgService(fields: CredentialFields): string {
     if (Buffer.byteLength(value ?? '') > 900)
       throw unrepresentableValueError('a service file', 'a value over 900 bytes');
   }
-  return lines(['[quorate]', ...present.map(([key, value]) => `${key}=${value ?? ''}`)]);
+  return joinLines(['[quorate]', ...present.map(([key, value]) => `${key}=${value ?? ''}`)]);
 }
 
 /** Renders an option file for MySQL and MariaDB clients, and for drivers that read one. */
@@ -147,7 +147,7 @@ function myCnf(fields: CredentialFields): string {
             : [`host=${optionQuote(target.host)}`, `port=${target.port}`, 'protocol=tcp']),
           ...tlsOptions(target),
         ];
-  return lines(['[client]', `user=${optionQuote(username)}`, `password=${optionQuote(password)}`, ...place]);
+  return joinLines(['[client]', `user=${optionQuote(username)}`, `password=${optionQuote(password)}`, ...place]);
 }
 
 /**

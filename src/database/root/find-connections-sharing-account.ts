@@ -11,14 +11,14 @@ import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../database-address.ts';
 
 /** Another connection that logs in with the same account name. */
-export interface ConnectionSharingDatabaseAccount {
+export interface SameAccountConnection {
   /** `MOUNT/NAME`, or the setup file that describes it. */
   readonly name: string;
   readonly target: DatabaseAddress | undefined;
 }
 
-interface Neighbours {
-  readonly found: readonly ConnectionSharingDatabaseAccount[];
+interface ConnectionSearchResult {
+  readonly found: readonly SameAccountConnection[];
   /** Paths that the token may not read, so their connections are unknown. */
   readonly unseen: readonly string[];
 }
@@ -31,8 +31,8 @@ export async function findConnectionsSharingDatabaseAccount(
   caller: VaultRequester,
   { mount, name, username }: DatabaseConnectionConfig,
   options: VaultRequestOptions,
-): Promise<Neighbours> {
-  const found: ConnectionSharingDatabaseAccount[] = [];
+): Promise<ConnectionSearchResult> {
+  const found: SameAccountConnection[] = [];
   const unseen: string[] = [];
   const read = async (method: 'GET' | 'LIST', path: string): Promise<ResponseFields | undefined> => {
     const reply = await caller.request(method, path, undefined, options);
@@ -53,8 +53,8 @@ export async function findConnectionsSharingDatabaseAccount(
         | ResponseFields
         | undefined;
       const url = details?.['connection_url'];
-      if (typeof url !== 'string' || accountOf(details?.['username'], url) !== username) continue;
-      found.push({ name: `${engine}/${one}`, target: targetOf(url) });
+      if (typeof url !== 'string' || getAccountName(details?.['username'], url) !== username) continue;
+      found.push({ name: `${engine}/${one}`, target: tryParseConnectionUrl(url) });
     }
   }
   // Child namespaces have their own engines, which are not searched.
@@ -66,13 +66,13 @@ export async function findConnectionsSharingDatabaseAccount(
 /**
  * Returns a connection's account name. Older connections embed the credentials in the URL, where Vault shows the name.
  */
-function accountOf(username: unknown, url: string): string | undefined {
+function getAccountName(username: unknown, url: string): string | undefined {
   if (typeof username === 'string' && username !== '') return username;
   const [, named] = /^(?:[a-z]+:\/\/)?([^:@/]+)(?::[^@]*)?@/.exec(url) ?? [];
   return named;
 }
 
-function targetOf(url: string): DatabaseAddress | undefined {
+function tryParseConnectionUrl(url: string): DatabaseAddress | undefined {
   try {
     return parseConnectionUrl(url);
   } catch {
@@ -88,12 +88,12 @@ function targetOf(url: string): DatabaseAddress | undefined {
  */
 export async function assertDatabaseAccountNotShared(
   { mount, name, username, target }: DatabaseConnectionConfig,
-  neighbours: readonly ConnectionSharingDatabaseAccount[],
+  neighbours: readonly SameAccountConnection[],
   elsewhere: readonly string[],
 ): Promise<void> {
   for (const other of neighbours) {
     const known = target !== undefined && other.target !== undefined;
-    const sameness: Sameness = known ? await detectSameDatabaseServer(target, other.target) : 'unknown';
+    const sameness: ServerMatch = known ? await detectSameDatabaseServer(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
       'Give one of the connections a separate database account: change the admin setting in its setup file, run the SQL that quorate db setup FILE --account-sql prints, then run quorate db setup FILE --new-password.';
@@ -115,41 +115,41 @@ export async function assertDatabaseAccountNotShared(
 }
 
 /** `unknown`: a name cannot be resolved from here, or is meaningful only on the machine that uses it. */
-type Sameness = 'same' | 'other' | 'unknown';
+type ServerMatch = 'same' | 'other' | 'unknown';
 
-type Place = Pick<DatabaseAddress, 'engine' | 'host' | 'port'>;
+type ServerAddress = Pick<DatabaseAddress, 'engine' | 'host' | 'port'>;
 /** Resolves a host name to all its addresses, or to none if the lookup fails. */
 type Resolve = (host: string) => Promise<readonly string[]>;
 
-const resolveHere: Resolve = async (host) =>
+const resolveLocally: Resolve = async (host) =>
   (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address);
 
 /** Determines whether two addresses used by one machine refer to the same database server, however they are spelled. */
 export async function detectSameDatabaseServer(
-  one: Place,
-  two: Place,
-  resolve: Resolve = resolveHere,
-): Promise<Sameness> {
+  one: ServerAddress,
+  two: ServerAddress,
+  resolve: Resolve = resolveLocally,
+): Promise<ServerMatch> {
   if (one.engine !== two.engine) return 'other';
   // A MySQL socket has no port.
   const hasPorts = one.engine === 'postgresql' || !(one.host.startsWith('/') || two.host.startsWith('/'));
   if (hasPorts && one.port !== two.port) return 'other';
-  const [first, second] = [plain(one.host), plain(two.host)];
+  const [first, second] = [normaliseHost(one.host), normaliseHost(two.host)];
   if (first === second) return 'same';
   const [here, there] = [isLocal(first), isLocal(second)];
   if (here && there) return 'same';
   // The connecting machine may also reach itself under another name.
   if (here || there) return 'unknown';
-  const [some, others] = await Promise.all([addresses(first, resolve), addresses(second, resolve)]);
+  const [some, others] = await Promise.all([resolveAddresses(first, resolve), resolveAddresses(second, resolve)]);
   if (some.some((address) => others.includes(address))) return 'same';
   return some.length === 0 || others.length === 0 ? 'unknown' : 'other';
 }
 
-const plain = (host: string): string => host.toLowerCase().replace(/\.$/, '');
+const normaliseHost = (host: string): string => host.toLowerCase().replace(/\.$/, '');
 
 const isLocal = (host: string): boolean => host.startsWith('/') || isLoopbackHost(host);
 
-async function addresses(host: string, resolve: Resolve): Promise<readonly string[]> {
+async function resolveAddresses(host: string, resolve: Resolve): Promise<readonly string[]> {
   const found = isIP(host) === 0 ? await resolve(host) : [host];
   // Normalise IPv6 addresses, which have many spellings.
   return found.map((one) => (isIP(one) === 6 ? new URL(`http://[${one}]`).hostname : one));

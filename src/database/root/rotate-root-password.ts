@@ -74,7 +74,7 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
   const { caller, connection, second, say, signal } = request;
   await second.check();
   const before = await second.sessions();
-  if ((await logsIn(request, { signal })) === 'refused') {
+  if ((await testVaultLogin(request, { signal })) === 'refused') {
     say(
       `The database rejects the server's stored password for ${connection.username}: the current password was lost before this run.`,
     );
@@ -83,22 +83,22 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
   // Each peer has its own database sessions (OpenBao 2.7.2).
   await caller.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
   await assertNoOtherSessions(request, before);
-  await proveServer(request);
-  const oldBefore = await tryOld(request);
+  await verifyVaultCanIssue(request);
+  const oldBefore = await testOldPassword(request);
   if (oldBefore === 'unknown') {
     throw new QuorateError('database-unreachable', 'could not check whether the old password works');
   }
   if (oldBefore === 'refused') say('The old password you gave is not the current password: the database rejects it.');
   await request.agree();
-  const fault = await askToRotate(request);
-  return settle(request, fault, oldBefore === 'accepted');
+  const fault = await requestRotation(request);
+  return determineOutcome(request, fault, oldBefore === 'accepted');
 }
 
 /**
  * Requests the rotation. Returns undefined on success, or else the error, in which case the rotation may still have
  * happened.
  */
-async function askToRotate({ caller, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
+async function requestRotation({ caller, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
   const path = `${connection.mount}/rotate-root/${connection.name}`;
   const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT_MS };
   try {
@@ -116,7 +116,7 @@ const ADMIN_POLICY_HINT =
   'Use a token that has the admin policy (its name ends in -admin) created by quorate db setup.';
 
 /** Determines which password is valid, regardless of Vault's response to the rotation. */
-async function settle(
+async function determineOutcome(
   request: RotateRequest,
   fault: QuorateError | undefined,
   oldWasLive: boolean,
@@ -127,7 +127,7 @@ async function settle(
     say('The database has a new password, but the Vault server did not store it.');
     return repair(request, oldWasLive ? 'refused' : 'refused-before');
   }
-  const old = await tryOld(request);
+  const old = await testOldPassword(request);
   if (old === 'accepted') {
     const why = fault === undefined ? 'the server reported success' : fault.message;
     throw new QuorateError('server-error', `the password was not rotated, the old one still works: ${why}`, {
@@ -146,11 +146,11 @@ async function settle(
 async function repair(request: RotateRequest, old: 'refused' | 'refused-before'): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
   await request.agreeRepair();
-  const password = freshPassword();
+  const password = generatePassword();
   try {
     await second.setPassword(password);
     say(`${connection.username} has a new password. Sending it to the server ...`);
-    await giveToServer(request, password);
+    await storePasswordInVault(request, password);
   } finally {
     password.wipe();
   }
@@ -175,7 +175,7 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
 /**
  * Generates a password of letters and digits, which is safe in every engine's statements and in every connection URL.
  */
-function freshPassword(): Secret {
+function generatePassword(): Secret {
   const bytes = randomBytes(30);
   try {
     return Secret.fromText(`Q${bytes.toString('hex')}z`);
@@ -185,7 +185,7 @@ function freshPassword(): Secret {
 }
 
 /** Stores the password in Vault's connection. A lost response is harmless: the next login shows the outcome. */
-async function giveToServer({ caller, connection }: RotateRequest, password: Secret): Promise<void> {
+async function storePasswordInVault({ caller, connection }: RotateRequest, password: Secret): Promise<void> {
   const path = `${connection.mount}/config/${connection.name}`;
   const body = { password, verify_connection: true };
   // Not cancellable: the database already has the password, and it is lost unless Vault stores it.
@@ -209,8 +209,8 @@ async function finish(
   oldWasLive: boolean,
 ): Promise<RootRotationResult> {
   const { connection } = request;
-  await proveServer(request);
-  const old = await tryOld(request);
+  await verifyVaultCanIssue(request);
+  const old = await testOldPassword(request);
   if (old === 'accepted') {
     throw new QuorateError('server-error', 'the old password still works', {
       hint: 'Check whether the database account is defined for several hosts (user@host): each has a separate password.',
@@ -231,13 +231,13 @@ async function finish(
 }
 
 /** Verifies Vault's password by issuing and revoking a credential, both of which use the account. */
-async function proveServer({ caller, connection, role, signal }: RotateRequest): Promise<void> {
+async function verifyVaultCanIssue({ caller, connection, role, signal }: RotateRequest): Promise<void> {
   const credential = await issueDatabaseCredential(caller, connection.mount, role, { signal });
   credential.password.wipe();
   await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT_MS });
 }
 
-async function tryOld({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
+async function testOldPassword({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
   if (old === undefined) return undefined;
   return (await testDatabaseLogin(() => old.databases.open(old.target, connection.username, old.password))).login;
 }
@@ -270,7 +270,7 @@ async function assertNoOtherSessions(request: RotateRequest, before: readonly Da
  * Makes Vault log in to the database again. A standby that handles the request itself briefly has the old password
  * after a rotation, so a rejection counts only if it persists.
  */
-async function logsIn(
+async function testVaultLogin(
   { caller, connection }: RotateRequest,
   options: VaultRequestOptions,
 ): Promise<ConnectionResetResult> {
@@ -290,7 +290,7 @@ async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResu
   const until = Date.now() + patience;
   for (;;) {
     try {
-      return await logsIn(request, { timeout: REQUEST_TIMEOUT_MS });
+      return await testVaultLogin(request, { timeout: REQUEST_TIMEOUT_MS });
     } catch (error) {
       if (!isQuorateError(error)) throw error;
       const away = isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';

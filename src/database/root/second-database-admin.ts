@@ -55,31 +55,31 @@ export async function connectAsSecondAdmin(
   { target, user, password, account }: SecondAdminRequest,
 ): Promise<SecondDatabaseAdmin> {
   if (user === account)
-    throw unfit(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
+    throw unsuitableAccountError(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
   const session = await databases.open(target, user, password).catch((error: unknown) => {
     if (!isQuorateError(error, 'database-denied')) throw error;
     throw new QuorateError('database-denied', `the second administrator ${user}: ${error.message}`, {
       hint: `Check the user name and password. ${error.hint ?? ''}`.trim(),
     });
   });
-  if (target.engine === 'mongodb') return mongodb(session, user, account);
-  return target.engine === 'postgresql' ? postgresql(session, user, account) : mysql(session, user, account);
+  if (target.engine === 'mongodb') return createMongodbAdmin(session, user, account);
+  return target.engine === 'postgresql' ? createPostgresqlAdmin(session, user, account) : createMysqlAdmin(session, user, account);
 }
 
-function unfit(what: string, hint = 'Name another database administrator with --second-admin.'): QuorateError {
+function unsuitableAccountError(what: string, hint = 'Name another database administrator with --second-admin.'): QuorateError {
   return new QuorateError('database-account-unfit', what, { hint });
 }
 
-const missing = (account: string): QuorateError =>
-  unfit(`the database has no user ${account}`, 'Check that --target is the right database.');
+const missingAccountError = (account: string): QuorateError =>
+  unsuitableAccountError(`the database has no user ${account}`, 'Check that --target is the right database.');
 
-const onlySuperuser = (account: string): QuorateError =>
-  unfit(
+const onlySuperuserError = (account: string): QuorateError =>
+  unsuitableAccountError(
     `${account} is the only superuser of this database server, and must not be rotated`,
     'Create a dedicated account for the connection: quorate db setup FILE --account-sql prints the SQL.',
   );
 
-function postgresql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+function createPostgresqlAdmin(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   const role = createIdentifierQuoter('postgresql')(account);
   return {
     async check() {
@@ -89,16 +89,16 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
          FROM pg_roles r WHERE r.rolname = $1`,
         [account],
       );
-      if (row === undefined) throw missing(account);
+      if (row === undefined) throw missingAccountError(account);
       if (row['super'] === true && row['others'] === 0) {
-        throw onlySuperuser(account);
+        throw onlySuperuserError(account);
       }
       // Set the limit to its current value: this needs the same privilege as setting a password.
       await session
         .query(`ALTER ROLE ${role} CONNECTION LIMIT ${String(Number(row['most']))}`)
         .catch((error: unknown) => {
           if (!isQuorateError(error, 'database-denied')) throw error;
-          throw unfit(`${user} may not alter ${account}, so could not reset its password if it is lost`);
+          throw unsuitableAccountError(`${user} may not alter ${account}, so could not reset its password if it is lost`);
         });
     },
     async sessions() {
@@ -131,7 +131,7 @@ export function computeScramVerifier(password: Secret, salt: Uint8Array = random
   return `SCRAM-SHA-256$${rounds}:${Buffer.from(salt).toString('base64')}$${stored}:${server}`;
 }
 
-function mysql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+function createMysqlAdmin(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   const hosts = async (): Promise<readonly string[]> =>
     (await session.query('SELECT host AS at FROM mysql.user WHERE user = ?', [account])).map((row) =>
       String(row['at']),
@@ -140,14 +140,14 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondD
     async check() {
       const there = await hosts().catch((error: unknown) => {
         if (!isQuorateError(error, 'database-denied')) throw error;
-        throw unfit(`${user} may not read mysql.user, which is needed to check the account ${account}`);
+        throw unsuitableAccountError(`${user} may not read mysql.user, which is needed to check the account ${account}`);
       });
-      if (there.length === 0) throw missing(account);
+      if (there.length === 0) throw missingAccountError(account);
       const { own, supers } = await readMysqlGrants(session);
-      if (!own.has('CREATE USER')) throw unfit(`${user} may not alter users (CREATE USER)`);
-      if (!own.has('PROCESS')) throw unfit(`${user} may not see other users' sessions (PROCESS)`);
+      if (!own.has('CREATE USER')) throw unsuitableAccountError(`${user} may not alter users (CREATE USER)`);
+      if (!own.has('PROCESS')) throw unsuitableAccountError(`${user} may not see other users' sessions (PROCESS)`);
       if (supers.has(account) && supers.size === 1) {
-        throw onlySuperuser(account);
+        throw onlySuperuserError(account);
       }
     },
     async sessions() {
@@ -165,19 +165,19 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondD
 }
 
 /** Returns the MongoDB implementation, for an account in the `admin` database. */
-function mongodb(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+function createMongodbAdmin(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   return {
     async check() {
       const { may, hasCluster } = await readMongodbPrivileges(session);
       for (const action of ['changePassword', 'viewUser']) {
-        if (!may(action, 'admin')) throw unfit(`${user} may not alter users (${action} on admin)`);
+        if (!may(action, 'admin')) throw unsuitableAccountError(`${user} may not alter users (${action} on admin)`);
       }
-      if (!hasCluster) throw unfit(`${user} may not see other users' sessions (inprog)`);
+      if (!hasCluster) throw unsuitableAccountError(`${user} may not see other users' sessions (inprog)`);
       const [row] = await session.query(JSON.stringify({ usersInfo: account }));
-      if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missing(account);
+      if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missingAccountError(account);
       const supers = await listMongodbSuperusers(session);
       if (supers.length === 1 && supers[0] === account) {
-        throw onlySuperuser(account);
+        throw onlySuperuserError(account);
       }
     },
     sessions: async () => (await listMongodbSessions(session)).filter((one) => one.user === account),

@@ -36,14 +36,14 @@ export interface RoleSqlStatements {
   readonly revocation_statements: readonly string[];
 }
 
-const HINT =
+const ACCOUNT_SQL_HINT =
   'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
 
 export function unsuitableDatabaseAccountError(admin: string, what: string): QuorateError {
-  return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: HINT });
+  return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: ACCOUNT_SQL_HINT });
 }
 
-export const ONLY_SUPERUSER_MESSAGE = 'is the only superuser of this database server, and must not be used';
+export const SOLE_SUPERUSER_MESSAGE = 'is the only superuser of this database server, and must not be used';
 
 export const superuserWarning = (admin: string): string =>
   `${admin} is a superuser. Use a dedicated account with fewer privileges: see --account-sql.`;
@@ -56,5 +56,5 @@ export const formatHostAndPort = ({ host, port }: DatabaseSetupConnection, stand
   `${host.includes(':') ? `[${host}]` : host}:${port ?? standard}`;
 
 /** Builds the `usernameTemplate` for databases that allow names of at least 63 characters, PostgreSQL's limit. */
-export const buildLongDatabaseUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>
+export const buildDefaultUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>
   `{{printf "%s-%s-%s-%s" "${name.slice(0, 18)}" (.RoleName | truncate 18) (random 12 | lowercase) (unix_time)}}`;

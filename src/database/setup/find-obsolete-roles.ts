@@ -21,11 +21,11 @@ export async function findObsoleteDatabaseResources(
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
   const wanted = new Set(setup.roles.map(({ name }) => name));
-  const made = await rolesMade(session, setup, signal);
+  const made = await listRolesCreatedBySetup(session, setup, signal);
   const gone = made.filter((role) => !wanted.has(role));
   const own = new Set(made.map(databaseAuthRolePolicyName));
   const described = new Set(setup.login.map(getAuthRolePath));
-  const logins = await findStaleAuthRoles(session, (live) => isOurs(live, own), described, signal);
+  const logins = await findStaleAuthRoles(session, (live) => isCreatedBySetup(live, own), described, signal);
   const roles: StaleResource[] = [];
   for (const role of gone) {
     const { mount, connection } = setup;
@@ -42,7 +42,7 @@ export async function findObsoleteDatabaseResources(
   return [...logins, ...roles];
 }
 
-async function rolesMade(session: PeerSession, setup: DatabaseSetup, signal: AbortSignal): Promise<readonly string[]> {
+async function listRolesCreatedBySetup(session: PeerSession, setup: DatabaseSetup, signal: AbortSignal): Promise<readonly string[]> {
   const made: string[] = [];
   for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
     const role = parseRoleFromPolicyName(name);
@@ -57,7 +57,7 @@ async function rolesMade(session: PeerSession, setup: DatabaseSetup, signal: Abo
   return made;
 }
 
-function isOurs(login: ResponseFields, own: ReadonlySet<string>): boolean {
+function isCreatedBySetup(login: ResponseFields, own: ReadonlySet<string>): boolean {
   const policies = login['token_policies'];
   return (
     Array.isArray(policies) &&

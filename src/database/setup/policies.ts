@@ -24,7 +24,7 @@ const operatorPolicy = (mount: string): string => `quorate-db-${mount}-operator`
  */
 const adminPolicy = (mount: string, connection: string): string => `quorate-db-${mount}-${connection}-admin`;
 
-const LEASES = [
+const LEASE_RULES = [
   ['sys/leases/lookup', 'update'],
   ['sys/leases/renew', 'update'],
   ['sys/leases/revoke', 'update'],
@@ -48,7 +48,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     policies[name] = renderPolicyHcl(rules);
   };
   for (const role of setup.roles) {
-    add(databaseLeasePolicyName(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASES]);
+    add(databaseLeasePolicyName(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASE_RULES]);
     add(databaseAuthRolePolicyName(role.name), loginRules(setup, role));
   }
   add(operatorPolicy(setup.mount), [
@@ -59,7 +59,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     [`${setup.mount}/roles/*`, 'read'],
     [`${setup.mount}/config`, 'list'],
     [`${setup.mount}/config/*`, 'read'],
-    ...LEASES,
+    ...LEASE_RULES,
   ]);
   const { name } = setup.connection;
   add(adminPolicy(setup.mount, name), [
@@ -72,7 +72,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     [`${setup.mount}/rotate-root/${name}`, 'update'],
     // A credential is issued and revoked to verify that Vault can log in.
     ...setup.roles.map((role) => [`${setup.mount}/creds/${role.name}`, 'read'] as const),
-    ...LEASES,
+    ...LEASE_RULES,
   ]);
   return policies;
 }
@@ -83,15 +83,15 @@ function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[]
     // To read the database's address. Vault never returns the connection's password.
     [`${setup.mount}/roles/${role.name}`, 'read'],
     [`${setup.mount}/config/${setup.connection.name}`, 'read'],
-    ...LEASES,
+    ...LEASE_RULES,
     [`auth/token/create/${databaseTokenRoleName(role.name)}`, 'update'],
     ...(setup.idempotency ? idempotencyStorePolicyRules() : []),
   ];
 }
 
-const POLICY = 'sys/policies/acl/';
+const POLICY_PATH_PREFIX = 'sys/policies/acl/';
 /** Extracts the mount and the role from the text of a setup's policy. */
-const ROLE = /path "([a-z0-9_-]+)\/creds\/([a-z0-9_-]+)"/;
+const CREDS_PATH_PATTERN = /path "([a-z0-9_-]+)\/creds\/([a-z0-9_-]+)"/;
 
 /**
  * Checks that the setup would not overwrite another mount's policy. Policies are named after roles, and users' auth
@@ -106,12 +106,12 @@ export async function assertNoPolicyNameConflict(
   signal: AbortSignal,
 ): Promise<void> {
   for (const { resource, state } of changes) {
-    if (state !== 'changed' || !resource.path.startsWith(POLICY)) continue;
+    if (state !== 'changed' || !resource.path.startsWith(POLICY_PATH_PREFIX)) continue;
     const live = (await session.read(resource.path, { signal })) as { readonly policy?: unknown } | null;
-    const [, theirs, role = ''] = ROLE.exec(String(live?.policy)) ?? [];
-    if (theirs === undefined || theirs === mount || !(await isThere(session, `${theirs}/roles/${role}`, signal)))
+    const [, theirs, role = ''] = CREDS_PATH_PATTERN.exec(String(live?.policy)) ?? [];
+    if (theirs === undefined || theirs === mount || !(await pathMayExist(session, `${theirs}/roles/${role}`, signal)))
       continue;
-    const name = resource.path.slice(POLICY.length);
+    const name = resource.path.slice(POLICY_PATH_PREFIX.length);
     throw new QuorateError(
       'preflight-failed',
       `the policy ${name} already belongs to the role ${role} of the mount ${theirs}`,
@@ -123,7 +123,7 @@ export async function assertNoPolicyNameConflict(
 }
 
 /** Reports whether a path exists. A path that the token may not read is assumed to exist. */
-async function isThere(session: PeerSession, path: string, signal: AbortSignal): Promise<boolean> {
+async function pathMayExist(session: PeerSession, path: string, signal: AbortSignal): Promise<boolean> {
   try {
     return (await session.read(path, { signal })) !== null;
   } catch (error) {

@@ -64,7 +64,7 @@ const host = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._-]{1,253}$|^[0-9A-Fa-f:]{2
 const ENGINES = ['postgresql', 'mariadb', 'mysql', 'redis', 'valkey', 'mongodb'] as const;
 
 /** Reports whether the engine is Redis or Valkey, which have keys instead of tables, and unnamed databases. */
-const hasKeys = ({ engine }: { readonly engine: (typeof ENGINES)[number] }): boolean =>
+const isRedisOrValkey = ({ engine }: { readonly engine: (typeof ENGINES)[number] }): boolean =>
   engine === 'redis' || engine === 'valkey';
 
 const connection = v.pipe(
@@ -96,7 +96,7 @@ const connection = v.pipe(
   v.check((one) => one.engine === 'mongodb' || one['replica-set'] === undefined, 'replica-set is for MongoDB only'),
   v.forward(
     v.check(
-      (one) => hasKeys(one) === (one.database === ''),
+      (one) => isRedisOrValkey(one) === (one.database === ''),
       'a database name is required, except for redis and valkey, where it must be omitted',
     ),
     ['database'],
@@ -117,7 +117,7 @@ const connection = v.pipe(
     ['database'],
   ),
   v.check(
-    (one) => !hasKeys(one) || one.tls === 'disable' || one.ca !== undefined,
+    (one) => !isRedisOrValkey(one) || one.tls === 'disable' || one.ca !== undefined,
     "with TLS, set ca to the CA certificate: the server's redis and valkey plugins need it even for a public CA",
   ),
 );
@@ -165,15 +165,15 @@ export const databaseSetupSchema = v.pipe(
   ),
   v.check(
     ({ connection: one, roles }) =>
-      hasKeys(one) || roles.every(({ keys, channels }) => keys === undefined && channels === undefined),
+      isRedisOrValkey(one) || roles.every(({ keys, channels }) => keys === undefined && channels === undefined),
     'the keys and channels settings are for redis and valkey only',
   ),
   v.check(
-    ({ connection: one, roles }) => !hasKeys(one) || roles.every(({ keys }) => keys !== undefined),
+    ({ connection: one, roles }) => !isRedisOrValkey(one) || roles.every(({ keys }) => keys !== undefined),
     "each role for redis and valkey needs key patterns in keys, such as ['app:*'], or ['*'] for all",
   ),
   v.check(
-    ({ connection: one, roles }) => !hasKeys(one) || roles.every(({ template }) => template !== 'migration'),
+    ({ connection: one, roles }) => !isRedisOrValkey(one) || roles.every(({ template }) => template !== 'migration'),
     'redis and valkey have no tables to migrate: use read-write',
   ),
 );

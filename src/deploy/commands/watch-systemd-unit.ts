@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { SYSTEMD_HARDENING_DIRECTIVES, quoteSystemdArgument } from '../systemd.ts';
 
 /** Matches paths that a unit with ProtectHome and PrivateTmp cannot read. */
-const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
+const UNREADABLE_PATH_PATTERN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /**
  * Renders the systemd unit for `quorate watch`.
@@ -27,7 +27,7 @@ export async function renderWatchSystemdUnit(
   }
   const given = [...(config === undefined ? [] : ['--config', config.file]), ...words];
   const login = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
-  for (const path of [...given, ...login].filter((word) => HIDDEN.test(word))) {
+  for (const path of [...given, ...login].filter((word) => UNREADABLE_PATH_PATTERN.test(word))) {
     context.output.warn(
       `the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`,
     );

@@ -43,7 +43,7 @@ export async function checkCidrBoundTokens(
   const tokens: { readonly token: Secret; readonly accessor: string }[] = [];
   const write = async (path: string, body: unknown): Promise<void> => {
     const reply = await send('POST', path, body);
-    if (reply.status >= 300) throw writeRefused(path, reply);
+    if (reply.status >= 300) throw writeFailedError(path, reply);
   };
   const createToken = async (): Promise<Secret | VaultResponse> => {
     const reply = await send('POST', createPath, { ttl: TEST_TOKEN_TTL, policies: ['default'] });
@@ -58,7 +58,7 @@ export async function checkCidrBoundTokens(
     await write(rolePath, { allowed_policies: ['default'], token_bound_cidrs: [cidr], token_type: 'service' });
     const token = await createToken();
     if (token instanceof Secret) return token;
-    throw writeRefused(createPath, token);
+    throw writeFailedError(createPath, token);
   };
   const findings: Finding[] = [];
   try {
@@ -119,7 +119,7 @@ export async function checkCidrBoundTokens(
   };
 }
 
-const writeRefused = (path: string, reply: VaultResponse): QuorateError =>
+const writeFailedError = (path: string, reply: VaultResponse): QuorateError =>
   new QuorateError('denied', `POST ${path} failed with ${describeHaproxyResponse(reply)}`);
 
 async function checkAddresses(

@@ -3,7 +3,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createCheckIdForObject,
+  createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { formatHostPort } from '../proxy-topology.ts';
@@ -35,7 +35,7 @@ export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgePro
   }
   const findings: Finding[] = [];
   for (const { peer, host, port, ownPort, clientsPort } of edge.frontends) {
-    const about = createCheckIdForObject('server', peer);
+    const about = createNamedCheckId('server', peer);
     const proxyPorts = edge.clients === undefined ? [port] : [port, clientsPort];
     const open: string[] = [];
     for (const one of [...proxyPorts, ownPort])

@@ -1,4 +1,4 @@
-import { writtenFieldMatchesVault } from '../../core/documents/diff.ts';
+import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import {
   errorFinding,
   type Finding,
@@ -97,10 +97,10 @@ function checkQuota(about: DiagnosticCheckId, expected: ResponseFields, actual: 
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
   const perSecond = ({ rate, interval }: ResponseFields): number =>
     Number(rate) / Number.parseInt(String(interval), 10);
-  if (!writtenFieldMatchesVault('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
+  if (!fieldMatchesReadBack('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
     return errorFinding(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
-  if (['rate', 'interval'].every((key) => writtenFieldMatchesVault(key, expected[key], actual))) {
+  if (['rate', 'interval'].every((key) => fieldMatchesReadBack(key, expected[key], actual))) {
     return okFinding(about, `allows each client address ${describe(actual)}, in every network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;

@@ -37,7 +37,7 @@ export async function checkEdgeProxy(input: EdgeProxyCheckInput): Promise<CheckR
   };
   try {
     const reports = [
-      ...(edge.isAddressed ? await checkFrontends(context) : [UNADDRESSED]),
+      ...(edge.isAddressed ? await checkFrontends(context) : [DIRECT_ADDRESSES_REPORT]),
       await checkFirewall(context),
       await checkQuotas(context),
     ];
@@ -62,7 +62,7 @@ async function checkFrontends(context: EdgeProxyCheckContext): Promise<readonly 
   return [...reports, await checkCidrBoundTokens(context, routes), await checkBlocklist(context)];
 }
 
-const UNADDRESSED: EdgeProxyCheckReport = {
+const DIRECT_ADDRESSES_REPORT: EdgeProxyCheckReport = {
   findings: [
     {
       ...errorFinding(

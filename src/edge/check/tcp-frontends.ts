@@ -1,5 +1,5 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, createCheckIdForObject } from '../../core/diagnostic-finding.ts';
+import { errorFinding, type Finding, okFinding, createNamedCheckId } from '../../core/diagnostic-finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
 import { type EdgeProxyTopology, formatHostPort } from '../proxy-topology.ts';
@@ -24,11 +24,11 @@ export async function checkPeerHaproxyFrontends(
   const findings: Finding[] = [];
   const reached: (RespondingPeer & { readonly expected: Peer; readonly client: HaproxyFrontendClient })[] = [];
   for (const peer of peers) {
-    const about = createCheckIdForObject('frontend', peer.name);
+    const about = createNamedCheckId('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
-      findings.push(errorFinding(about, `does not reach an unsealed peer: ${responder}`, UNREACHED_HINT));
+      findings.push(errorFinding(about, `does not reach an unsealed peer: ${responder}`, UNREACHABLE_PEER_HINT));
       continue;
     }
     reached.push({ ...responder, expected: peer, client });
@@ -86,7 +86,7 @@ export async function checkPeerHaproxyFrontends(
   };
 }
 
-const UNREACHED_HINT = `Run quorate status. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+const UNREACHABLE_PEER_HINT = `Run quorate status. ${HAPROXY_CONFIG_DRIFT_HINT}`;
 
 /**
  * Reports whether a server, not the proxy, rejected the request. A server rejects a request without a share in any
@@ -98,7 +98,7 @@ const isServerRefusal = (reply: VaultResponse | QuorateError): boolean =>
 function checkOneActive(names: readonly string[]): readonly Finding[] {
   if (names.length === 1) return [];
   if (names.length === 0)
-    return [errorFinding('frontends', "no peer's HAProxy frontend reaches the active node", UNREACHED_HINT)];
+    return [errorFinding('frontends', "no peer's HAProxy frontend reaches the active node", UNREACHABLE_PEER_HINT)];
   const text = `the HAProxy frontends of ${names.join(' and ')} all reach the active node instead of one peer each: shares would go to the wrong peer`;
   return [errorFinding('frontends', text, HAPROXY_CONFIG_DRIFT_HINT)];
 }

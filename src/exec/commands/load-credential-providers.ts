@@ -3,7 +3,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
-import { readRoleOptionSetting } from '../../credentials/parse-role-option.ts';
+import { getRoleSetting } from '../../credentials/parse-role-option.ts';
 import type { ParsedExecOptions } from './parse-options.ts';
 
 type ProviderFactory = (run: ExecCredentialProviderContext) => CredentialProvider;
@@ -34,7 +34,7 @@ export async function loadCredentialProviders(
   }
   for (const role of kubernetes) {
     const { createKubernetesCredentialProvider } = await import('../../credentials/providers/kubernetes.ts');
-    const ca = readRoleOptionSetting(role, 'ca');
+    const ca = getRoleSetting(role, 'ca');
     factories.push((run) =>
       createKubernetesCredentialProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run),
     );

@@ -5,7 +5,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { KvSecretProviderSpec } from '../../credentials/providers/kv.ts';
 import {
   parseRoleOption,
-  readRoleOptionSetting,
+  getRoleSetting,
   readVariableNameSetting,
   type SecretsEngineRoleRequest,
 } from '../../credentials/parse-role-option.ts';
@@ -106,7 +106,7 @@ function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionV
     if (choices !== undefined && !given.every((value) => choices.includes(value))) {
       throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
     }
-    settings[name] = name === 'preset' || name === 'env' ? given : (readRoleOptionSetting(role, name) ?? '');
+    settings[name] = name === 'preset' || name === 'env' ? given : (getRoleSetting(role, name) ?? '');
   }
   return { ...values, ...settings, prefix: readVariableNameSetting(role, 'prefix') ?? '' };
 }

@@ -152,7 +152,7 @@ export async function withHsmSession<T>(
 }
 
 /** The permission bits for other users. systemd's ACL for the unit's user appears in the group bits. */
-const WORLD = 0o007;
+const WORLD_BITS = 0o007;
 
 /**
  * Reads a systemd credential of this unit unchanged (LoadCredential=, systemd.exec(5)). The caller wipes it.
@@ -171,7 +171,7 @@ async function readCredential(env: Readonly<Record<string, string | undefined>>,
   const { mode } = await stat(path).catch((error: unknown) => {
     throw toFileError(path, error);
   });
-  if ((mode & WORLD) !== 0) throw new QuorateError('file-mode', `${path} is world-readable`);
+  if ((mode & WORLD_BITS) !== 0) throw new QuorateError('file-mode', `${path} is world-readable`);
   const bytes = await readFileWithLimit(path, MAX_PIN_BYTES);
   try {
     return new Secret(bytes);

@@ -93,14 +93,14 @@ export const command = defineCommand({
     },
   ],
   run: async (context, values) =>
-    values.check === undefined ? write(context, values) : check(context, values, values.check),
+    values.check === undefined ? generateConfig(context, values) : checkConfig(context, values, values.check),
 });
 
 function parseServerOption(values: Values): ServerVariant {
   return SERVER_VARIANTS.find((server) => server === values.server) ?? 'openbao';
 }
 
-async function check(context: CommandContext, values: Values, path: string): Promise<ExitStatus> {
+async function checkConfig(context: CommandContext, values: Values, path: string): Promise<ExitStatus> {
   const server = parseServerOption(values);
   const config = await loadServerConfig(context, path);
   const { findings } = checkSealConfig(config, server, PLACEHOLDER_SERVER_ENV_VARS, { isEnvironmentKnown: false });
@@ -110,9 +110,9 @@ async function check(context: CommandContext, values: Values, path: string): Pro
   return hasErrorFinding(findings) ? EXIT.unverified : EXIT.done;
 }
 
-async function write(context: CommandContext, values: Values): Promise<undefined> {
+async function generateConfig(context: CommandContext, values: Values): Promise<undefined> {
   const server = parseServerOption(values);
-  const choices = tokenChoices(values);
+  const choices = parseTokenSelectors(values);
   if (choices.length === 0) throw new QuorateError('usage', '--token LABEL is required');
   if (values.key === undefined) throw new QuorateError('usage', '--key LABEL is required');
   const threshold = parseThreshold(values.threshold, choices.length);
@@ -121,7 +121,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   }
   const keyId = values['key-id'] === undefined ? undefined : parseKeyId(values['key-id']);
   const rsa = values.type === 'rsa';
-  const plugin = server === 'openbao' ? await installedPlugin(context, values['plugin-dir']) : [];
+  const plugin = server === 'openbao' ? await renderInstalledPluginStanza(context, values['plugin-dir']) : [];
   const library = await openPkcs11Module(context, values);
   const tokens: HsmTokenInSealStanza[] = [];
   for (const [index, choice] of choices.entries()) {
@@ -158,7 +158,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   return undefined;
 }
 
-function tokenChoices({ token = [], serial = [] }: Values): HsmTokenSelector[] {
+function parseTokenSelectors({ token = [], serial = [] }: Values): HsmTokenSelector[] {
   if (token.length > 0 && serial.length > 0 && (token.length > 1 || serial.length > 1)) {
     throw new QuorateError('usage', 'select several HSM tokens either by --token or by --serial, not both');
   }
@@ -216,7 +216,7 @@ async function choosePinLocation(
   return { kind: 'file', path };
 }
 
-async function installedPlugin(context: CommandContext, folder: string | undefined): Promise<readonly string[]> {
+async function renderInstalledPluginStanza(context: CommandContext, folder: string | undefined): Promise<readonly string[]> {
   if (folder === undefined) {
     throw new QuorateError('usage', '--plugin-dir DIR is required', {
       hint: 'OpenBao 2.7 and later needs a plugin for PKCS#11. Install it with quorate hsm plugin install --dir DIR.',

@@ -61,7 +61,7 @@ export const command = defineCommand({
     // A seal can be configured by environment variables alone.
     const named = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
     if (named === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
-      return withoutSeal(context, config, path);
+      return reportShamirSeal(context, config, path);
     const { findings: checked, found } = checkSealConfig(config, server, known);
     // The following checks block while an HSM is unresponsive.
     if (found.length > 0) {
@@ -70,7 +70,7 @@ export const command = defineCommand({
       );
     }
     const findings: Finding[] = [...checked];
-    const user = await serverUser(values.user);
+    const user = await resolveServerUser(values.user);
     const isRoot = process.getuid?.() === 0;
     if (user !== undefined && !isRoot && process.getuid?.() !== user.uid) {
       findings.push(
@@ -231,7 +231,7 @@ async function checkSeal(
 }
 
 /** Reports on a server with a Shamir seal. There is nothing to check, provided that the configuration is complete. */
-function withoutSeal({ output }: CommandContext, { hasStorage }: ServerConfig, path: string): ExitStatus {
+function reportShamirSeal({ output }: CommandContext, { hasStorage }: ServerConfig, path: string): ExitStatus {
   if (!hasStorage) {
     throw new QuorateError('document-invalid', `${path} has neither a seal nor a storage stanza`, {
       hint: "Pass the file or folder from the server's -config option.",
@@ -269,7 +269,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
   ];
 }
 
-async function serverUser(name: string | undefined): Promise<VaultServerUnixUser | undefined> {
+async function resolveServerUser(name: string | undefined): Promise<VaultServerUnixUser | undefined> {
   if (name === undefined) return undefined;
   const user = findSystemUser(name, await readTextFile('/etc/passwd'), await readTextFile('/etc/group'));
   if (user !== undefined) return user;

@@ -44,7 +44,7 @@ export const command = defineCommand({
     if (label === undefined) throw new QuorateError('usage', '--label LABEL is required: the new label for the token');
     const choice = parseTokenSelector(values);
     const library = await openPkcs11Module(context, values);
-    const { token, objects } = await prepareToken(library, choice, { label, erase });
+    const { token, objects } = await selectTokenToInitialise(library, choice, { label, erase });
     if (token.flags.initialised) {
       context.output.warn(
         `token "${replaceControlCharacters(token.label)}" is in use (${objects}); everything on it, including its keys, will be destroyed`,
@@ -54,10 +54,10 @@ export const command = defineCommand({
         token.label,
       );
     }
-    const so = await newPin(context, values['so-pin-file'], "The security officer's PIN", '--so-pin-file', token);
+    const so = await readInitPin(context, values['so-pin-file'], "The security officer's PIN", '--so-pin-file', token);
     let user: Secret | undefined;
     try {
-      user = await newPin(context, values['pin-file'], "The user's PIN", '--pin-file', token);
+      user = await readInitPin(context, values['pin-file'], "The user's PIN", '--pin-file', token);
       const made = await context.output.progress('initialising the token', () =>
         library.initialiseToken(token, label, { so, user: user ?? so }),
       );
@@ -76,7 +76,7 @@ export const command = defineCommand({
 });
 
 /** Reads a PIN from a file or a prompt. A new PIN must be typed twice. */
-async function newPin(
+async function readInitPin(
   context: CommandContext,
   file: string | undefined,
   question: string,
@@ -115,7 +115,7 @@ async function newPin(
   }
 }
 
-interface InitOrder {
+interface InitRequest {
   readonly label: string;
   /** Whether an initialised HSM token may be selected. */
   readonly erase: boolean;
@@ -127,10 +127,10 @@ interface InitOrder {
  * @throws QuorateError `hsm-token-in-use` if it is initialised and `erase` is not set, or another token has the label;
  * `hsm-token-missing`, `hsm-token-ambiguous`.
  */
-async function prepareToken(
+async function selectTokenToInitialise(
   library: OutOfProcessPkcs11Library,
   choice: HsmTokenSelector,
-  { label, erase }: InitOrder,
+  { label, erase }: InitRequest,
 ): Promise<{ readonly token: HsmToken; readonly objects: string }> {
   const tokens = await library.tokens();
   const token =

@@ -26,17 +26,17 @@ export const command = defineCommand({
       const { label, serial, model, slot } = token;
       context.output.result(
         { token: { label, serial, model, slot: slot.toString() }, objects, keys: keys.map(hsmKeyToJson) },
-        () => [head(token), '', ...keyLines(keys, context.output.paint)],
+        () => [formatTokenHeader(token), '', ...formatKeyTable(keys, context.output.paint)],
       );
       return keys.every((key) => key.mechanisms.length > 0) ? EXIT.done : EXIT.unverified;
     }),
 });
 
-function head({ label, model, serial, slot }: HsmToken): string {
+function formatTokenHeader({ label, model, serial, slot }: HsmToken): string {
   return `${replaceControlCharacters(label)}   ${replaceControlCharacters(model)}   serial ${replaceControlCharacters(serial)}   slot ${formatSlotId(slot)}   PIN ok`;
 }
 
-function keyLines(keys: readonly EvaluatedHsmKey[], paint: TextColours): string[] {
+function formatKeyTable(keys: readonly EvaluatedHsmKey[], paint: TextColours): string[] {
   if (keys.length === 0) return ['The HSM token has no keys. Create one with quorate hsm keygen.'];
   const answer = (is: boolean | undefined, good: boolean): string => {
     const word = is === undefined ? 'unknown' : is ? 'yes' : 'no';

@@ -77,14 +77,14 @@ export const command = defineCommand({
       );
     }
     if (label === undefined) return verifySnapshots(context, settings, tools, snapshot);
-    return prepare(context, settings, tools, {
+    return createNextKeys(context, settings, tools, {
       label,
       overriding: listSettingsOverridingKeyLabel(found.seal, readSealEnvironment(env)),
     });
   },
 });
 
-async function prepare(
+async function createNextKeys(
   context: CommandContext,
   settings: SealSettings,
   tools: HsmConnectionContext,

@@ -49,7 +49,7 @@ export const command = defineCommand({
         { token: token.label, key: { label: key.label, id: key.id, type: key.type }, ...result },
         () => [
           `${paint.good('ok')}    ${result.mechanism} with key "${key.label}" (${key.type}) on token "${token.label}"`,
-          `      ${result.rounds} round trips   ${timing('encrypt', result.encrypt)}   ${timing('decrypt', result.decrypt)}`,
+          `      ${result.rounds} round trips   ${formatLatency('encrypt', result.encrypt)}   ${formatLatency('decrypt', result.decrypt)}`,
           `      tampering detected in: ${result.refused.join(', ')}`,
           ...key.faults.map(({ text }) => `      ${paint.warn('note')}  ${text}`),
         ],
@@ -59,6 +59,6 @@ export const command = defineCommand({
   },
 });
 
-function timing(what: string, { median, slowest }: LatencyStats): string {
+function formatLatency(what: string, { median, slowest }: LatencyStats): string {
   return `${what} ${median.toFixed(2)} ms (slowest ${slowest.toFixed(2)})`;
 }

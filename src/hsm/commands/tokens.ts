@@ -47,28 +47,28 @@ export const command = defineCommand({
       tokens.push({ token, mechanisms: values.mechanisms === true ? await library.mechanisms(token) : [] });
     }
     const asJson = ({ token, mechanisms }: (typeof tokens)[number]): Record<string, unknown> => ({
-      ...tokenJson(token),
+      ...tokenToJson(token),
       ...(values.mechanisms === true ? { mechanisms } : {}),
     });
-    const broken = slots.broken.map(({ slot, ...rest }) => ({ ...slotJson(slot), ...rest }));
+    const broken = slots.broken.map(({ slot, ...rest }) => ({ ...slotToJson(slot), ...rest }));
     context.output.result({ library: { path: library.path, ...info }, tokens: tokens.map(asJson), broken }, () => [
-      ...libraryLines(library.path, info),
-      ...tokens.flatMap(({ token, mechanisms }) => ['', ...tokenLines(token, mechanisms, paint)]),
-      ...slots.broken.flatMap((one) => ['', ...brokenLines(one, paint)]),
+      ...formatLibrary(library.path, info),
+      ...tokens.flatMap(({ token, mechanisms }) => ['', ...formatToken(token, mechanisms, paint)]),
+      ...slots.broken.flatMap((one) => ['', ...formatUnreadableSlot(one, paint)]),
       ...(tokens.length === 0 && broken.length === 0 ? ['', 'There are no HSM tokens.'] : []),
     ]);
     return undefined;
   },
 });
 
-function libraryLines(path: string, { manufacturer, description, version, cryptoki }: Pkcs11LibraryInfo): string[] {
+function formatLibrary(path: string, { manufacturer, description, version, cryptoki }: Pkcs11LibraryInfo): string[] {
   return [
     path,
     `${replaceControlCharacters(manufacturer)}   ${replaceControlCharacters(description)}   version ${version}   Cryptoki ${cryptoki}`,
   ];
 }
 
-function tokenLines(token: HsmToken, mechanisms: readonly string[], paint: TextColours): string[] {
+function formatToken(token: HsmToken, mechanisms: readonly string[], paint: TextColours): string[] {
   const { label, model, manufacturer, serial, firmware, hardware } = token;
   const [state, loud] = describePinState(token);
   return [
@@ -86,7 +86,7 @@ function tokenLines(token: HsmToken, mechanisms: readonly string[], paint: TextC
   ];
 }
 
-function brokenLines({ slot, message }: UnreadablePkcs11Slot, paint: TextColours): string[] {
+function formatUnreadableSlot({ slot, message }: UnreadablePkcs11Slot, paint: TextColours): string[] {
   return [paint.bad('(not responding)'), ...formatTable([['  slot', formatSlotId(slot)]]), `  ${message}`];
 }
 
@@ -104,12 +104,12 @@ function describePinState({ flags, label }: HsmToken): readonly [string, boolean
   return [flags.userPinToBeChanged ? 'the user PIN is set, but must be changed' : 'ok, no failed attempts', false];
 }
 
-function tokenJson(token: HsmToken): Record<string, unknown> {
+function tokenToJson(token: HsmToken): Record<string, unknown> {
   const { handle: _handle, slot, ...rest } = token;
-  return { ...slotJson(slot), ...rest };
+  return { ...slotToJson(slot), ...rest };
 }
 
 /** Encodes a slot ID as strings, because JSON parsers may round large integers. */
-function slotJson(slot: bigint): Record<string, unknown> {
+function slotToJson(slot: bigint): Record<string, unknown> {
   return { slot: slot.toString(), slotHex: `0x${slot.toString(16)}` };
 }

@@ -91,7 +91,7 @@ type TokenKey = (typeof TOKEN_KEYS)[number];
 const SEAL_KEYS = ['threshold', 'encrypt_min', 'timeout'] as const;
 
 /** The settings that can be shared as defaults for all HSM tokens. The others identify one token or its PIN. */
-const COMMON: ReadonlySet<string> = new Set([
+const SHARED_TOKEN_KEYS: ReadonlySet<string> = new Set([
   'lib',
   'key_label',
   'key_id',
@@ -105,7 +105,7 @@ const COMMON: ReadonlySet<string> = new Set([
 export const SENSITIVE_SEAL_SETTINGS = ['pin', ...Array.from({ length: 16 }, (_, index) => `token${index + 1}_pin`)];
 
 const MAX_TOKENS = 16;
-const NUMBERED = /^token([1-9]\d?)_([a-z_]+)$/;
+const NUMBERED_TOKEN_KEY = /^token([1-9]\d?)_([a-z_]+)$/;
 const DEFAULT_TIMEOUT_SECONDS = 10;
 
 /** The mechanism spellings of OpenBao's own seal: names with or without CKM_, or numbers. */
@@ -153,7 +153,7 @@ export function validateSealSettings(
   const common = new Map<string, string>();
   const numbered = new Map<number, Map<string, string>>();
   for (const [key, value] of config) {
-    const [, number, name] = NUMBERED.exec(key) ?? [];
+    const [, number, name] = NUMBERED_TOKEN_KEY.exec(key) ?? [];
     if (number !== undefined && isTokenKey(name)) {
       const token = numbered.get(Number(number)) ?? new Map<string, string>();
       numbered.set(Number(number), token.set(name, value));
@@ -168,11 +168,11 @@ export function validateSealSettings(
   const tokens =
     numbered.size === 0
       ? [readToken('', common, env, faults)]
-      : severalTokens(numbered, common, faults).map(([number, values]) =>
+      : mergeTokenSettings(numbered, common, faults).map(([number, values]) =>
           readToken(`token${number}_`, values, env, faults),
         );
   const whole = (key: string, least: number, most: number, otherwise: number): number =>
-    readWhole(common.get(key), key, { least, most, otherwise }, faults);
+    readInteger(common.get(key), key, { least, most, otherwise }, faults);
   const count = tokens.length;
   if (count > 1 && (common.get('threshold') ?? '') === '')
     faults.push({ message: 'threshold is missing: set it to the number of HSM tokens required to decrypt' });
@@ -212,7 +212,7 @@ function isTokenKey(key: string | undefined): key is TokenKey {
   return (TOKEN_KEYS as readonly (string | undefined)[]).includes(key);
 }
 
-function severalTokens(
+function mergeTokenSettings(
   numbered: ReadonlyMap<number, ReadonlyMap<string, string>>,
   common: ReadonlyMap<string, string>,
   faults: SealSettingProblem[],
@@ -225,10 +225,10 @@ function severalTokens(
     });
   }
   for (const key of common.keys()) {
-    if (isTokenKey(key) && !COMMON.has(key))
+    if (isTokenKey(key) && !SHARED_TOKEN_KEYS.has(key))
       faults.push({ message: `${key} must be set for each HSM token, as in token1_${key}` });
   }
-  const shared = [...common].filter(([key]) => COMMON.has(key));
+  const shared = [...common].filter(([key]) => SHARED_TOKEN_KEYS.has(key));
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
 }
 
@@ -245,7 +245,7 @@ function readToken(
   };
   const fault = (key: string, what: string, missingSetting?: string): void => {
     // With several tokens, a variable can supply only the settings that all of them share.
-    const canBeSupplied = missingSetting !== undefined && (prefix === '' || COMMON.has(missingSetting));
+    const canBeSupplied = missingSetting !== undefined && (prefix === '' || SHARED_TOKEN_KEYS.has(missingSetting));
     faults.push({ message: `${prefix}${key} ${what}`, ...(canBeSupplied && { missingSetting }) });
   };
   const lib = text('lib');
@@ -323,7 +323,7 @@ function readFlag(text: string | undefined, fault: () => void): boolean {
   return true;
 }
 
-function readWhole(
+function readInteger(
   text: string | undefined,
   key: string,
   { least, most, otherwise }: { readonly least: number; readonly most: number; readonly otherwise: number },

@@ -28,7 +28,7 @@ export async function* combineShareSubsetsIntoDataKeys(
   parts: readonly Uint8Array[],
   threshold: number,
 ): AsyncGenerator<Uint8Array> {
-  for (const chosen of choices(parts, threshold)) {
+  for (const chosen of combinations(parts, threshold)) {
     const [first] = chosen;
     if (threshold === 1) {
       if (first !== undefined) yield Uint8Array.from(first);
@@ -41,13 +41,13 @@ export async function* combineShareSubsetsIntoDataKeys(
 }
 
 /** Yields every combination of `count` items, in order. */
-function* choices<T>(items: readonly T[], count: number): Generator<T[]> {
+function* combinations<T>(items: readonly T[], count: number): Generator<T[]> {
   if (count === 0) {
     yield [];
     return;
   }
   for (const [index, item] of items.entries()) {
-    for (const rest of choices(items.slice(index + 1), count - 1)) yield [item, ...rest];
+    for (const rest of combinations(items.slice(index + 1), count - 1)) yield [item, ...rest];
   }
 }
 
@@ -55,7 +55,7 @@ function* choices<T>(items: readonly T[], count: number): Generator<T[]> {
  * Returns the shares of a blob that may belong to an HSM token: those with its name or serial number, or else those
  * that belong to no configured token, as after a rename in the configuration.
  */
-function candidates(
+function findCandidateShares(
   envelope: SealEnvelope,
   token: HsmTokenClient,
   all: readonly HsmTokenClient[],
@@ -86,7 +86,7 @@ export async function unwrapDataKeyShare(
 ): Promise<Uint8Array> {
   const { threshold, nonce } = envelope;
   let last: QuorateError | undefined;
-  for (const share of candidates(envelope, token, all)) {
+  for (const share of findCandidateShares(envelope, token, all)) {
     try {
       return await token.ask('unwrap', { share, context: buildShareAad(threshold, share.token, nonce) });
     } catch (error) {

@@ -55,7 +55,7 @@ export interface SealEnvelope {
 
 /** Builds the additional authenticated data for an HSM token's share. Only AES-GCM uses it. */
 export function buildShareAad(threshold: number, token: string, nonce: Uint8Array): Uint8Array {
-  return utf8(JSON.stringify([FORMAT, threshold, token, base64(nonce)]));
+  return utf8(JSON.stringify([FORMAT, threshold, token, toBase64(nonce)]));
 }
 
 /** Serialises the shares for storage. */
@@ -66,8 +66,8 @@ export function encodeEncryptedDataKeyShares(
   const list = shares.map(({ iv, text, token, serial, key, id, mechanism, hash }) => ({
     ...{ token, serial, key, id, mechanism },
     ...omitUndefined({ hash }),
-    ...(iv === undefined ? {} : { iv: base64(iv) }),
-    text: base64(text),
+    ...(iv === undefined ? {} : { iv: toBase64(iv) }),
+    text: toBase64(text),
   }));
   return utf8(JSON.stringify({ format: FORMAT, threshold, shares: list }));
 }
@@ -83,7 +83,7 @@ export function encryptData(
 ): Uint8Array {
   // Pass a KeyObject: Node's type detection for other inputs takes longer than the rest of the encryption.
   const cipher = createCipheriv(CIPHER, createSecretKey(key), nonce);
-  cipher.setAAD(dataContext(wrapped, aad));
+  cipher.setAAD(buildDataAad(wrapped, aad));
   return concatBytes([cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
 }
 
@@ -94,7 +94,7 @@ export function decryptData(
   aad: Uint8Array,
 ): Uint8Array | undefined {
   const decipher = createDecipheriv(CIPHER, createSecretKey(key), nonce);
-  decipher.setAAD(dataContext(wrapped, aad));
+  decipher.setAAD(buildDataAad(wrapped, aad));
   decipher.setAuthTag(data.subarray(-TAG_BYTES));
   const plaintext = decipher.update(data.subarray(0, -TAG_BYTES));
   try {
@@ -111,17 +111,17 @@ export function decryptData(
  * @throws QuorateError `hsm-decryption-failed` if it is from another seal, in a later format, or corrupt.
  */
 export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): SealEnvelope {
-  const stored = parse(wrappedKey);
+  const stored = parseShareList(wrappedKey);
   if (stored === undefined) {
     throw new QuorateError(
       'hsm-decryption-failed',
-      `the server's stored data was encrypted by another seal, not by quorate-kms${keyId === '' ? '' : ` (its key: ${printable(keyId)})`}: start the server with that seal, and migrate to quorate-kms`,
+      `the server's stored data was encrypted by another seal, not by quorate-kms${keyId === '' ? '' : ` (its key: ${quoteForMessage(keyId)})`}: start the server with that seal, and migrate to quorate-kms`,
     );
   }
   if (stored['format'] !== FORMAT) {
     throw new QuorateError(
       'hsm-decryption-failed',
-      `the server's stored data has the format ${printable(stored['format'])}, but this quorate-kms only reads ${FORMAT}: install a newer version`,
+      `the server's stored data has the format ${quoteForMessage(stored['format'])}, but this quorate-kms only reads ${FORMAT}: install a newer version`,
     );
   }
   const { threshold } = stored;
@@ -135,7 +135,7 @@ export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): S
     iv.length !== NONCE_BYTES ||
     ciphertext.length < TAG_BYTES
   ) {
-    throw damaged();
+    throw createCorruptBlobError();
   }
   return { threshold, shares, nonce: iv, data: ciphertext, wrapped: wrappedKey };
 }
@@ -144,28 +144,28 @@ function readShare(value: unknown): HsmEncryptedDataKeyShare {
   const entry = isRecord(value) ? value : {};
   const text = (name: string): string => {
     const found = entry[name];
-    if (typeof found !== 'string') throw damaged();
+    if (typeof found !== 'string') throw createCorruptBlobError();
     return found;
   };
   const mechanism = SEAL_MECHANISMS.find((one) => one === entry['mechanism']);
   const hash = OAEP_HASHES.find((one) => one === entry['hash']);
-  if (mechanism === undefined || (mechanism === 'rsa-oaep') !== (hash !== undefined)) throw damaged();
+  if (mechanism === undefined || (mechanism === 'rsa-oaep') !== (hash !== undefined)) throw createCorruptBlobError();
   return {
     ...{ token: text('token'), serial: text('serial'), key: text('key'), id: text('id'), mechanism },
     ...omitUndefined({ hash }),
-    ...(mechanism === 'aes-gcm' ? { iv: bytes(text('iv')) } : {}),
-    text: bytes(text('text')),
+    ...(mechanism === 'aes-gcm' ? { iv: fromBase64(text('iv')) } : {}),
+    text: fromBase64(text('text')),
   };
 }
 
-function dataContext(wrapped: Uint8Array, aad: Uint8Array): Uint8Array {
+function buildDataAad(wrapped: Uint8Array, aad: Uint8Array): Uint8Array {
   // The list is length-prefixed, so that bytes cannot be moved between it and `aad`.
   const length = new Uint8Array(8);
   new DataView(length.buffer).setBigUint64(0, BigInt(wrapped.length));
   return concatBytes([utf8(FORMAT), length, wrapped, aad]);
 }
 
-function parse(bytes: Uint8Array): Record<string, unknown> | undefined {
+function parseShareList(bytes: Uint8Array): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
     return isRecord(value) && typeof value['format'] === 'string' && value['format'].startsWith('quorate-kms/')
@@ -180,17 +180,17 @@ function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function damaged(): QuorateError {
+function createCorruptBlobError(): QuorateError {
   return new QuorateError('hsm-decryption-failed', "the server's stored data is corrupt");
 }
 
-function printable(value: unknown): string {
+function quoteForMessage(value: unknown): string {
   return JSON.stringify(String(value).slice(0, 80));
 }
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
-const base64 = (value: Uint8Array): string => Buffer.from(value).toString('base64');
-const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
+const toBase64 = (value: Uint8Array): string => Buffer.from(value).toString('base64');
+const fromBase64 = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
 
 export const SEAL_MECHANISMS = ['aes-gcm', 'rsa-oaep'] as const;
 

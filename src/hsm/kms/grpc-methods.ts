@@ -12,7 +12,7 @@ import {
 import { encodeProtobuf } from '../../core/protobuf.ts';
 import { HsmSeal } from './seal.ts';
 import type { GrpcMethods, GrpcUnaryHandler } from './grpc-server.ts';
-import { type SealHealth, SealHealthRegistry } from './process-title.ts';
+import { type SealHealth, ProcessTitleHealth } from './process-title.ts';
 import { HsmTokenClient } from './hsm-token-client.ts';
 import type { HsmWorkerScript } from './hsm-token-worker.ts';
 
@@ -29,14 +29,14 @@ interface WrapperDependencies {
 }
 
 const EMPTY = new Uint8Array();
-const nothing: GrpcUnaryHandler = () => Promise.resolve(EMPTY.slice());
+const respondEmpty: GrpcUnaryHandler = () => Promise.resolve(EMPTY.slice());
 const SERVING = 1;
 
 /** Creates handlers for every method that OpenBao 2.7.2 calls on a KMS plugin. */
 export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods {
   const seals = new Map<string, HsmSeal>();
   const { log } = surroundings;
-  const states = new SealHealthRegistry(surroundings.tell);
+  const states = new ProcessTitleHealth(surroundings.tell);
 
   const of = (id: string): HsmSeal => {
     const seal = seals.get(id);
@@ -101,7 +101,7 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
       '/grpc.health.v1.Health/Check': () => Promise.resolve(encodeProtobuf([1, SERVING])),
       '/plugin.GRPCController/Shutdown': (bytes) => {
         surroundings.shutdown();
-        return nothing(bytes);
+        return respondEmpty(bytes);
       },
     },
     silent: new Set(['/plugin.GRPCBroker/StartStream', '/plugin.GRPCStdio/StreamStdio']),

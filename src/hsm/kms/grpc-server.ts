@@ -34,8 +34,8 @@ export interface GrpcMethods {
   readonly silent: ReadonlySet<string>;
 }
 
-const HEAD = { ':status': 200, 'content-type': GRPC_CONTENT_TYPE };
-const SUCCESS = buildGrpcTrailers(GRPC_OK);
+const RESPONSE_HEADERS = { ':status': 200, 'content-type': GRPC_CONTENT_TYPE };
+const SUCCESS_TRAILERS = buildGrpcTrailers(GRPC_OK);
 /** The memory limit per connection, above which Node refuses calls. Allows several large calls at once. */
 const MAX_SESSION_MEMORY_MB = 256;
 
@@ -73,10 +73,10 @@ export function createGrpcServer(
     stream.on('error', () => undefined);
     const path = headers[':path'] ?? '';
     if (!methods.silent.has(path)) {
-      void answer(stream, unary.get(path));
+      void handleUnaryCall(stream, unary.get(path));
       return;
     }
-    stream.respond(HEAD);
+    stream.respond(RESPONSE_HEADERS);
     stream.resume();
   });
   const close = server.close.bind(server);
@@ -87,7 +87,7 @@ export function createGrpcServer(
   return server;
 }
 
-async function answer(stream: ServerHttp2Stream, unary: GrpcUnaryHandler | undefined): Promise<void> {
+async function handleUnaryCall(stream: ServerHttp2Stream, unary: GrpcUnaryHandler | undefined): Promise<void> {
   let body: Uint8Array | undefined;
   try {
     body = await readRequestBody(stream);
@@ -96,14 +96,14 @@ async function answer(stream: ServerHttp2Stream, unary: GrpcUnaryHandler | undef
     const data = encodeGrpcFrame(message);
     message.fill(0);
     if (stream.destroyed) return;
-    stream.respond(HEAD, { waitForTrailers: true });
+    stream.respond(RESPONSE_HEADERS, { waitForTrailers: true });
     stream.on('wantTrailers', () => {
-      stream.sendTrailers(SUCCESS);
+      stream.sendTrailers(SUCCESS_TRAILERS);
     });
     stream.on('close', () => data.fill(0));
     stream.end(data);
   } catch (error) {
-    refuse(stream, error);
+    sendError(stream, error);
   } finally {
     body?.fill(0);
   }
@@ -130,16 +130,16 @@ async function readRequestBody(stream: ServerHttp2Stream): Promise<Uint8Array> {
 }
 
 /** Sends an error as a trailers-only response, which combines headers and trailers. */
-function refuse(stream: ServerHttp2Stream, error: unknown): void {
+function sendError(stream: ServerHttp2Stream, error: unknown): void {
   if (stream.destroyed || stream.headersSent) return;
-  const { status, message } = asGrpc(error);
-  stream.respond({ ...HEAD, ...buildGrpcTrailers(status, message) }, { endStream: true });
+  const { status, message } = toGrpcError(error);
+  stream.respond({ ...RESPONSE_HEADERS, ...buildGrpcTrailers(status, message) }, { endStream: true });
   // The client may still be sending.
   if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR);
 }
 
 /** Converts an error for the server. Only quorate's own messages are sent; an unexpected error is named, not quoted. */
-function asGrpc(error: unknown): GrpcError {
+function toGrpcError(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedProtobufError) return new GrpcError(GRPC_INVALID_ARGUMENT, error.message);
   if (isQuorateError(error)) return new GrpcError(GRPC_UNKNOWN, error.message);

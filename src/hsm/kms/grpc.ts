@@ -18,7 +18,7 @@ export const GRPC_CONTENT_TYPE = 'application/grpc';
 /** The length of a message's prefix. */
 export const GRPC_PREFIX_BYTES = 5;
 /** The length limit of an error message. Both sides limit header sizes, and the message ends up in a log line. */
-const MESSAGE_CHARACTERS = 4_000;
+const MAX_ERROR_CHARACTERS = 4_000;
 
 /** A failed call. OpenBao shows only the message for status UNKNOWN, and otherwise prefixes it with the status. */
 export class GrpcError extends Error {
@@ -56,7 +56,7 @@ export function decodeGrpcFrame(body: Uint8Array): Uint8Array {
 export function buildGrpcTrailers(status: number, text = ''): Readonly<Record<string, string>> {
   return {
     'grpc-status': status.toString(),
-    ...(text === '' ? {} : { 'grpc-message': percentEncoded(text.slice(0, MESSAGE_CHARACTERS)) }),
+    ...(text === '' ? {} : { 'grpc-message': percentEncode(text.slice(0, MAX_ERROR_CHARACTERS)) }),
   };
 }
 
@@ -69,7 +69,7 @@ export function readGrpcError(trailers: IncomingHttpHeaders): GrpcError | undefi
 }
 
 /** Percent-encodes `%` and every byte that is not printable ASCII. */
-function percentEncoded(text: string): string {
+function percentEncode(text: string): string {
   return Array.from(new TextEncoder().encode(text), (byte) =>
     byte >= 0x20 && byte <= 0x7e && byte !== 0x25
       ? String.fromCharCode(byte)

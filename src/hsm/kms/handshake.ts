@@ -9,7 +9,7 @@ export const PLUGIN_MAGIC_COOKIE = {
 } as const;
 const PROTOCOL = '1';
 
-interface Launch {
+interface PluginLaunch {
   /** The PEM certificate of the only client that may connect. */
   readonly clientCertificate: string;
   /** The parent of the socket's folder. Default: the system's temporary folder. */
@@ -19,10 +19,10 @@ interface Launch {
 }
 
 /** A user-facing explanation of why this process cannot run as a plugin. */
-type NotLaunched = { readonly refusal: string };
+type LaunchRefusal = { readonly refusal: string };
 
 /** Reads the environment variables with which the server launched this process. */
-export function readPluginLaunchVariables(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
+export function readPluginLaunchVariables(env: Readonly<Record<string, string | undefined>>): PluginLaunch | LaunchRefusal {
   if (env[PLUGIN_MAGIC_COOKIE.name] !== PLUGIN_MAGIC_COOKIE.value) {
     return {
       refusal:

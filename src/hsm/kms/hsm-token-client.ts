@@ -116,7 +116,7 @@ export class HsmTokenClient {
   #start(): HsmTokenWorker {
     if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
     const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeout };
-    const kind = isOwnLibrary(this.settings.lib) ? this.#kind : 'process';
+    const kind = canLoadInProcess(this.settings.lib) ? this.#kind : 'process';
     const line = new HsmTokenWorker(kind, this.#program, data, {
       learnt: (pins) => {
         if (this.#line === line) this.#pins = pins;
@@ -178,16 +178,16 @@ function getLibraryThreads(path: string): LibraryThreads {
 }
 
 /** The library that the threads of this process may load. */
-let own: string | undefined;
+let inProcessLibraryPath: string | undefined;
 
 /**
  * Reports whether a thread of this process may load the library at `path`. Only the first library may be loaded,
  * because it stays until the process exits. Two vendors' libraries bring two copies of the same code and crash each
  * other, mostly at exit (openCryptoki 3.8 with SoftHSM 2.6).
  */
-function isOwnLibrary(path: string): boolean {
-  own ??= resolveLibraryPath(path);
-  return own === resolveLibraryPath(path);
+function canLoadInProcess(path: string): boolean {
+  inProcessLibraryPath ??= resolveLibraryPath(path);
+  return inProcessLibraryPath === resolveLibraryPath(path);
 }
 
 /** Resolves a library's real path, so that two paths can be compared. */

@@ -19,7 +19,7 @@ export type HsmTokenCallResult<T> = HsmTokenCallSuccess<T> | TokenFailure;
 /** The first and longest delay between probes of an unavailable HSM token, in milliseconds. It doubles each time. */
 const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
 
-interface Absence {
+interface TokenOutage {
   readonly failed: TokenFailure;
   /** The timer of the next probe, set once an operation has skipped the HSM token. */
   timer?: NodeJS.Timeout;
@@ -33,7 +33,7 @@ interface Absence {
 export class HsmTokenGroup {
   readonly #tokens: readonly HsmTokenClient[];
   readonly #watch: SealHealthMonitor;
-  readonly #away = new Map<HsmTokenClient, Absence>();
+  readonly #away = new Map<HsmTokenClient, TokenOutage>();
   #closed = false;
 
   constructor(tokens: readonly HsmTokenClient[], watch: SealHealthMonitor) {
@@ -113,7 +113,7 @@ export class HsmTokenGroup {
     this.#watch.answered(token.name);
   }
 
-  #lookFor(token: HsmTokenClient, absence: Absence): void {
+  #lookFor(token: HsmTokenClient, absence: TokenOutage): void {
     absence.timer ??= setTimeout(() => {
       void this.#ask(token, () => token.ask('prove', {})).then(() => {
         const still = this.#away.get(token);

@@ -12,12 +12,12 @@ import type { HsmTokenSettings } from './configuration.ts';
 import { RSA_PUBLIC_EXPONENT } from '../pkcs11/generate-keys.ts';
 
 /** Errors that a retry with a new session may fix. All others would recur. */
-const TRANSIENT = new Set([
+const TRANSIENT_ERRORS = new Set([
   ...['hsm-session-lost', 'hsm-token-missing', 'hsm-failed', 'hsm-key-missing', 'hsm-decryption-failed'],
 ]);
 
 /** Opens a library, retrying once: it may fail while other processes initialise it at the same time. */
-function started(path: string): Pkcs11Library {
+function openLibraryWithRetry(path: string): Pkcs11Library {
   try {
     return openPkcs11Library(path);
   } catch (error) {
@@ -26,7 +26,7 @@ function started(path: string): Pkcs11Library {
   }
 }
 
-interface Opened {
+interface OpenTokenSession {
   readonly session: Pkcs11Session;
   readonly serial: string;
   readonly slot: bigint;
@@ -42,7 +42,7 @@ export class HsmTokenSession {
   readonly #env: Readonly<Record<string, string | undefined>>;
   readonly #pins: PinLockoutGuard;
   #library: Pkcs11Library | undefined;
-  #opened: Opened | undefined;
+  #opened: OpenTokenSession | undefined;
   readonly #keys = new Map<string, SealKey>();
   /** The keys that have passed a round trip. */
   readonly #proven = new Set<SealKey>();
@@ -58,7 +58,7 @@ export class HsmTokenSession {
    * @throws QuorateError `hsm-library-invalid`.
    */
   load(): void {
-    this.#library ??= started(this.#settings.lib);
+    this.#library ??= openLibraryWithRetry(this.#settings.lib);
   }
 
   /** Encrypts the HSM token's part of a data key, with a key that has passed a round trip. */
@@ -69,7 +69,7 @@ export class HsmTokenSession {
       const key = this.#key(session);
       this.#prove(session, key);
       return {
-        ...{ token: this.#settings.name, ...used(opened, key) },
+        ...{ token: this.#settings.name, ...toKeyInSlot(opened, key) },
         ...encrypt(session, key, part, context, this.#settings),
       };
     });
@@ -109,7 +109,7 @@ export class HsmTokenSession {
       const key = this.#key(session);
       this.#proven.delete(key);
       this.#prove(session, key);
-      return used(opened, key);
+      return toKeyInSlot(opened, key);
     });
   }
 
@@ -132,13 +132,13 @@ export class HsmTokenSession {
     try {
       return work();
     } catch (error) {
-      if (!isQuorateError(error) || !TRANSIENT.has(error.code)) throw error;
+      if (!isQuorateError(error) || !TRANSIENT_ERRORS.has(error.code)) throw error;
       this.release();
       return work();
     }
   }
 
-  #open(): Opened {
+  #open(): OpenTokenSession {
     if (this.#opened !== undefined) return this.#opened;
     this.load();
     const library = this.#library;
@@ -222,11 +222,11 @@ export class HsmTokenSession {
   }
 }
 
-function used({ serial, slot }: Opened, { decrypt: { label }, id, mechanism }: SealKey): HsmKeyInSlot {
+function toKeyInSlot({ serial, slot }: OpenTokenSession, { decrypt: { label }, id, mechanism }: SealKey): HsmKeyInSlot {
   return { serial, slot, key: label, id, mechanism };
 }
 
-type Text = Pick<HsmEncryptedDataKeyShare, 'hash' | 'iv' | 'text'>;
+type ShareCiphertext = Pick<HsmEncryptedDataKeyShare, 'hash' | 'iv' | 'text'>;
 
 function encrypt(
   session: Pkcs11Session,
@@ -234,7 +234,7 @@ function encrypt(
   part: Uint8Array,
   context: Uint8Array,
   { oaepHash, encryptOnToken }: HsmTokenSettings,
-): Text {
+): ShareCiphertext {
   if (key.public === undefined) {
     const { iv, ciphertext } = session.encryptGcm(key.decrypt, part, context);
     return { iv, text: ciphertext };
@@ -253,7 +253,7 @@ function encrypt(
 function decrypt(
   session: Pkcs11Session,
   key: SealKey,
-  { mechanism, hash, iv, text }: Text & Pick<HsmEncryptedDataKeyShare, 'mechanism'>,
+  { mechanism, hash, iv, text }: ShareCiphertext & Pick<HsmEncryptedDataKeyShare, 'mechanism'>,
   context: Uint8Array,
 ): Uint8Array {
   if (mechanism === 'aes-gcm') {
@@ -276,7 +276,7 @@ interface SealKey {
   };
 }
 
-interface KeyChoice {
+interface KeySelector {
   readonly label: string | undefined;
   /** Hexadecimal. */
   readonly id: string | undefined;
@@ -288,7 +288,7 @@ interface KeyChoice {
  * @param allowExtractable accept a key whose value can be read from the HSM token.
  * @throws QuorateError `hsm-key-missing`, `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session's methods.
  */
-function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeyChoice, allowExtractable: boolean): SealKey {
+function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeySelector, allowExtractable: boolean): SealKey {
   const found = session.findKeys(buildKeyQuery({ label, id }));
   const fitting = found.filter(
     ({ class: ofClass, type }) =>
@@ -309,13 +309,13 @@ function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeyChoice, 
       `the token has ${fitting.length} keys with ${what}; identify one by key_id and mechanism`,
     );
   }
-  check(session, key, allowExtractable);
+  assertKeyIsSuitable(session, key, allowExtractable);
   const own = { id: Buffer.from(key.id).toString('hex'), decrypt: key };
   if (key.class === 'secret') return { ...own, mechanism: 'aes-gcm' };
-  return { ...own, mechanism: 'rsa-oaep', public: publicOf(session, key, found) };
+  return { ...own, mechanism: 'rsa-oaep', public: derivePublicKey(session, key, found) };
 }
 
-function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boolean): void {
+function assertKeyIsSuitable(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boolean): void {
   const { class: ofClass, flags } = key;
   if (flags.decrypt === false || (ofClass === 'secret' && flags.encrypt === false)) {
     throw new QuorateError('hsm-key-unfit', 'the key is not allowed to encrypt and decrypt (CKA_ENCRYPT, CKA_DECRYPT)');
@@ -339,7 +339,7 @@ function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boo
  * Derives the public key from the private key's modulus and, if readable, its exponent. A wrong exponent would fail the
  * round trip.
  */
-function publicOf(
+function derivePublicKey(
   session: Pkcs11Session,
   key: Pkcs11KeyInfo,
   found: readonly Pkcs11KeyInfo[],

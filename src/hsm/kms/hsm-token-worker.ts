@@ -21,14 +21,14 @@ export interface HsmWorkerScript {
   readonly unpackAddon: () => { readonly path: string; readonly done: () => void };
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly settle: (reply: HsmWorkerReply) => void;
   readonly giveUp: () => void;
   /** The deadline in milliseconds since 1970; Infinity after `giveUp` has been called. */
   limit: number;
 }
 
-interface LineEvents {
+interface WorkerEvents {
   /** Called when the PIN attempt history changes. */
   readonly learnt: (pins: PinAttemptHistory) => void;
   readonly ended: () => void;
@@ -39,7 +39,7 @@ export class HsmTokenWorker {
   readonly isProcess: boolean;
   readonly #host: TokenHost;
   readonly #timeout: number;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingRequest>();
   #next = 0;
   #answered = false;
   #silentSince: number | undefined;
@@ -53,7 +53,7 @@ export class HsmTokenWorker {
     kind: 'thread' | 'process',
     program: HsmWorkerScript,
     { timeout, ...data }: Omit<HsmWorkerStartupData, 'addon'> & { readonly timeout: number },
-    { learnt, ended }: LineEvents,
+    { learnt, ended }: WorkerEvents,
   ) {
     this.isProcess = kind === 'process';
     this.#timeout = timeout;
@@ -167,7 +167,7 @@ interface TokenHost {
  * @param said called with each message.
  * @param ended called once when the host exits, for any reason.
  */
-type Start = (
+type TokenHostStarter = (
   code: string,
   data: HsmWorkerStartupData,
   said: (message: HsmWorkerReply | PinAttemptHistoryMessage) => void,
@@ -175,7 +175,7 @@ type Start = (
 ) => TokenHost;
 
 /** Threads hold little data. These limits keep their heaps well below the defaults, which suit a server's workers. */
-const HEAP = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 32, stackSizeMb: 2 };
+const WORKER_RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 32, stackSizeMb: 2 };
 
 /** The live threads, and whether each can be expected to exit. */
 const threads = new Map<Worker, 'works' | 'hangs'>();
@@ -187,14 +187,14 @@ export function readWorkerThreadState(): 'none' | 'some' | 'hanging' {
 }
 
 function workerOptions(workerData: HsmWorkerStartupData): WorkerOptions {
-  return { eval: true, workerData, resourceLimits: HEAP, trackUnmanagedFds: false };
+  return { eval: true, workerData, resourceLimits: WORKER_RESOURCE_LIMITS, trackUnmanagedFds: false };
 }
 
 /**
  * Starts a worker thread, which is cheap but cannot be terminated while it hangs.
  * @param code the worker's source.
  */
-const startThread: Start = (code, data, said, ended) => {
+const startThread: TokenHostStarter = (code, data, said, ended) => {
   // Loaded lazily, so that it does not delay the handshake, which the server waits for.
   const { Worker } = process.getBuiltinModule('node:worker_threads');
   const worker = new Worker(code, workerOptions(data));
@@ -233,7 +233,7 @@ const RELAY_SCRIPT = `
   });`;
 
 /** Starts the worker in a child process, which loads a fresh copy of the library. */
-const startProcess: Start = (code, data, said, ended) => {
+const startProcess: TokenHostStarter = (code, data, said, ended) => {
   const { spawn } = process.getBuiltinModule('node:child_process');
   const flags = process.execArgv.slice(0, process.execArgv.indexOf('-e'));
   const child: ChildProcess = spawn(process.execPath, [...flags, '-e', RELAY_SCRIPT], {

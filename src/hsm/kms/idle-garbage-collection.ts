@@ -15,7 +15,7 @@ export function collectGarbageWhenIdle(): () => void {
   let rest = 0;
   const timer = setTimeout(() => {
     if (held() - rest < MIN_HEAP_GROWTH_BYTES) return;
-    collect ??= collector();
+    collect ??= exposeGarbageCollector();
     collect();
     rest = held();
   }, IDLE_DELAY_MS);
@@ -30,7 +30,7 @@ export function collectGarbageWhenIdle(): () => void {
  * would cost more time than everything else (see bin/build-kms.ts). They also compact the heap and drop start-up
  * bytecode.
  */
-function collector(): () => void {
+function exposeGarbageCollector(): () => void {
   const [v8, vm] = [process.getBuiltinModule('node:v8'), process.getBuiltinModule('node:vm')];
   for (const flag of ['--expose-gc', '--compact-on-every-full-gc', '--bytecode-old-age=1']) v8.setFlagsFromString(flag);
   const gc = vm.runInNewContext('gc') as NonNullable<typeof globalThis.gc>;

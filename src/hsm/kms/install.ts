@@ -6,14 +6,14 @@ import { access, chmod, mkdtemp, open, readFile, realpath, rename, rm, stat } fr
 import { dirname, isAbsolute, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/package-info.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './plugin-bundle.ts';
+import { PKCS11_SELF_TEST_RESULTS, PKCS11_SELF_TEST_ARGUMENT } from './plugin-bundle.ts';
 
 /** The plugin's file name, both in the package and in a plugin folder. */
 export const PLUGIN_FILE_NAME = 'quorate-kms';
 /** The placeholder that the build leaves for the path of Node.js. */
-const NODE_MARK = '@NODE@';
+const NODE_PATH_PLACEHOLDER = '@NODE@';
 const TEMPLATE = join(PACKAGE_FOLDER, 'dist', 'kms', PLUGIN_FILE_NAME);
-const OTHERS_WRITE = 0o022;
+const GROUP_OR_WORLD_WRITE_BITS = 0o022;
 const OTHERS_EXECUTE = 0o001;
 /** The time that the plugin may take to start and load its addon. */
 const SELF_TEST_TIMEOUT_MS = 30_000;
@@ -55,9 +55,9 @@ export async function installPlugin({
   replace = false,
 }: InstallOptions): Promise<InstalledPlugin> {
   if (!/^[\w.-]+$/.test(name)) throw new QuorateError('usage', '--name must be a file name without a path');
-  const text = await buildPluginFile(await checkedNode(node));
+  const text = await buildPluginFile(await validateNodePath(node));
   const sha256 = createHash('sha256').update(text).digest('hex');
-  const path = join(await checkedFolder(folder), name);
+  const path = join(await validatePluginFolder(folder), name);
   const there = await readFile(path).catch(() => undefined);
   const closed = await findInaccessiblePath(node);
   const result = { path, sha256, node, ...omitUndefined({ closed }) };
@@ -108,12 +108,12 @@ async function runSelfTest(path: string, node: string): Promise<void> {
     throw describeUnwritable(dirname(path));
   });
   const verdict = await new Promise<string>((resolve) => {
-    execFile(path, [CHECK_ADDON_ARGUMENT, scratch], { env: {}, timeout: SELF_TEST_TIMEOUT_MS }, (error, stdout) => {
+    execFile(path, [PKCS11_SELF_TEST_ARGUMENT, scratch], { env: {}, timeout: SELF_TEST_TIMEOUT_MS }, (error, stdout) => {
       resolve(error === null ? stdout : '');
     });
   }).finally(() => rm(scratch, { recursive: true, force: true }));
-  if (verdict === ADDON_CHECK_RESULTS.loaded) return;
-  if (verdict === ADDON_CHECK_RESULTS.refused) {
+  if (verdict === PKCS11_SELF_TEST_RESULTS.loaded) return;
+  if (verdict === PKCS11_SELF_TEST_RESULTS.refused) {
     throw new QuorateError('program-failed', `${node} cannot load the plugin's PKCS#11 addon`, {
       hint: "The plugin's PKCS#11 addon was built for another processor or C library. Build it on this machine: in a source checkout, run sh bin/setup --package.",
     });
@@ -145,11 +145,11 @@ async function buildPluginFile(node: string): Promise<Buffer> {
   // Replace the placeholder in the second line only. The rest of the file must stay unchanged.
   const start = template.indexOf('\n') + 1;
   const end = template.indexOf('\n', start);
-  const line = template.toString('latin1', start, end).replaceAll(NODE_MARK, node);
+  const line = template.toString('latin1', start, end).replaceAll(NODE_PATH_PLACEHOLDER, node);
   return Buffer.concat([template.subarray(0, start), Buffer.from(line), template.subarray(end)]);
 }
 
-async function checkedNode(node: string): Promise<string> {
+async function validateNodePath(node: string): Promise<string> {
   const usable = await access(node, constants.X_OK).then(
     () => true,
     () => false,
@@ -176,7 +176,7 @@ async function findInaccessiblePath(file: string): Promise<string | undefined> {
   return undefined;
 }
 
-async function checkedFolder(folder: string): Promise<string> {
+async function validatePluginFolder(folder: string): Promise<string> {
   const path = await realpath(folder).catch(() => folder);
   const info = await stat(path).catch(() => undefined);
   if (info?.isDirectory() !== true) {
@@ -184,7 +184,7 @@ async function checkedFolder(folder: string): Promise<string> {
       hint: "Create the folder, owned by root, with mode 755. It is the server's plugin_directory.",
     });
   }
-  if ((info.mode & OTHERS_WRITE) !== 0) {
+  if ((info.mode & GROUP_OR_WORLD_WRITE_BITS) !== 0) {
     throw new QuorateError('file-mode', `other users can write to ${folder}`, {
       hint: `Run chmod go-w ${folder}: a user who can write there may be able to make the server run other programs.`,
     });

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
 import { writeToServerLog } from './log.ts';
-import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBundleLayout } from './plugin-bundle.ts';
+import { PKCS11_SELF_TEST_RESULTS, PKCS11_SELF_TEST_ARGUMENT, PluginBundle, type PluginBundleLayout } from './plugin-bundle.ts';
 import { runPlugin } from './plugin.ts';
 
 /*
@@ -14,17 +14,17 @@ declare const KMS_PARTS: PluginBundleLayout;
 
 async function main([file = '', action, folder]: readonly string[]): Promise<void> {
   const program = new PluginBundle(file, KMS_PARTS);
-  if (action !== CHECK_ADDON_ARGUMENT || folder === undefined) await runPlugin(process.env, program);
-  else writeSync(1, program.canLoadAddon(folder) ? ADDON_CHECK_RESULTS.loaded : ADDON_CHECK_RESULTS.refused);
+  if (action !== PKCS11_SELF_TEST_ARGUMENT || folder === undefined) await runPlugin(process.env, program);
+  else writeSync(1, program.canLoadAddon(folder) ? PKCS11_SELF_TEST_RESULTS.loaded : PKCS11_SELF_TEST_RESULTS.refused);
 }
 
 main(process.argv.slice(1)).catch((error: unknown) => {
-  const words = isQuorateError(error) ? error.message : `an unexpected error (${kind(error)}); this is a bug`;
+  const words = isQuorateError(error) ? error.message : `an unexpected error (${getErrorName(error)}); this is a bug`;
   if (process.stderr.isTTY) writeSync(2, `error  ${words}\n`);
   else writeToServerLog('error', `quorate-kms does not start: ${words}`);
   process.exitCode = 1;
 });
 
-function kind(error: unknown): string {
+function getErrorName(error: unknown): string {
   return error instanceof Error ? error.name : typeof error;
 }

@@ -14,7 +14,7 @@ const PIN_RETRY_DELAY_MS = 4_500;
  */
 const SOFT_HSM = /^SoftHSM/;
 
-interface Refusal {
+interface PinRejection {
   /** The HSM token's error. */
   readonly code: ErrorCode;
   readonly message: string;
@@ -29,7 +29,7 @@ interface Refusal {
 export interface PinAttemptHistory {
   readonly salt: Uint8Array;
   /** The PINs that the HSM token rejected, or may have rejected. */
-  readonly refused: ReadonlyMap<string, Refusal>;
+  readonly refused: ReadonlyMap<string, PinRejection>;
   /** The PIN digest and HSM token serial of the last successful login. */
   readonly accepted?: string;
   /** The login that has started but got no response. */
@@ -122,7 +122,7 @@ export class PinLockoutGuard {
       return;
     }
     const failure = new QuorateError('pin-unclear', 'the token did not respond to a login, so the PIN may be wrong');
-    this.#refuse(unanswered.digest, failure, hasCounted(flags) ? undefined : PIN_RETRY_DELAY_MS);
+    this.#refuse(unanswered.digest, failure, hasCountedWrongPin(flags) ? undefined : PIN_RETRY_DELAY_MS);
   }
 
   /** @param pause milliseconds until the PIN's only retry, if it has not had one; undefined for no retry. */
@@ -159,7 +159,7 @@ interface LoginFailure {
  */
 export function classifyLoginFailure(error: unknown, library: Pkcs11Library, before: HsmToken): LoginFailure {
   if (!isQuorateError(error)) throw error;
-  const flags = flagsNow(library, before);
+  const flags = readCurrentFlags(library, before);
   const counted =
     flags !== undefined &&
     (flags.userPinLocked ||
@@ -179,15 +179,15 @@ function classifyPin(
   if (code !== 'pin-unclear') return code.startsWith('pin-') ? 'faulty' : 'blameless';
   // An HSM token whose flags can no longer be read was disconnected during the login.
   if (flags === undefined || SOFT_HSM.test(manufacturer)) return 'blameless';
-  return hasCounted(flags) ? 'faulty' : 'uncounted';
+  return hasCountedWrongPin(flags) ? 'faulty' : 'uncounted';
 }
 
 /** Reports whether an HSM token has counted a wrong PIN since the last correct one. */
-function hasCounted({ userPinCountLow, userPinFinalTry, userPinLocked }: HsmToken['flags']): boolean {
+function hasCountedWrongPin({ userPinCountLow, userPinFinalTry, userPinLocked }: HsmToken['flags']): boolean {
   return userPinCountLow || userPinFinalTry || userPinLocked;
 }
 
-function flagsNow(library: Pkcs11Library, token: HsmToken): HsmToken['flags'] | undefined {
+function readCurrentFlags(library: Pkcs11Library, token: HsmToken): HsmToken['flags'] | undefined {
   try {
     return library.refresh(token).flags;
   } catch {

@@ -8,14 +8,14 @@ import type { Environment } from '../../core/programs/run.ts';
 
 /** The maximum size of a PIN source. */
 export const MAX_PIN_BYTES = 1024;
-const OTHERS = 0o077;
+const GROUP_AND_WORLD_BITS = 0o077;
 
 /**
  * Reads the current PIN from its source. The caller wipes it. Synchronous, like all code in an HSM token's thread.
  * @throws QuorateError `file-missing`, `file-mode`, `file-invalid`, `pin-unusable`; never with any part of the PIN.
  */
 export function readPin(source: PinSource, env: Environment): Secret {
-  return validateHsmPin(fromSource(source, env), describe(source));
+  return validateHsmPin(readPinSource(source, env), describePinSource(source));
 }
 
 /**
@@ -29,7 +29,7 @@ export function readPin(source: PinSource, env: Environment): Secret {
 export function validateHsmPin(held: Secret, source: string): Secret {
   try {
     return held.expose((bytes) => {
-      const pin = bytes.subarray(0, withoutLineEnd(bytes));
+      const pin = bytes.subarray(0, lengthWithoutLineEnd(bytes));
       const why = pin.length === 0 ? 'contains no PIN' : findPinProblem(pin);
       if (why === undefined) return new Secret(pin);
       throw new QuorateError('pin-unusable', `${source} ${why}`, {
@@ -41,7 +41,7 @@ export function validateHsmPin(held: Secret, source: string): Secret {
   }
 }
 
-function withoutLineEnd(bytes: Uint8Array): number {
+function lengthWithoutLineEnd(bytes: Uint8Array): number {
   if (bytes.at(-1) !== 0x0a) return bytes.length;
   return bytes.at(-2) === 0x0d ? bytes.length - 2 : bytes.length - 1;
 }
@@ -58,7 +58,7 @@ function findPinProblem(pin: Uint8Array): string | undefined {
     : undefined;
 }
 
-function fromSource(source: PinSource, env: Environment): Secret {
+function readPinSource(source: PinSource, env: Environment): Secret {
   switch (source.kind) {
     case 'stanza':
       return Secret.fromText(source.pin);
@@ -69,7 +69,7 @@ function fromSource(source: PinSource, env: Environment): Secret {
   }
 }
 
-function describe(source: PinSource): string {
+function describePinSource(source: PinSource): string {
   if (source.kind === 'file') return source.path;
   return source.kind === 'environment' ? `the environment variable ${source.name}` : 'pin';
 }
@@ -91,7 +91,7 @@ function readFile(path: string, env: Environment): Secret {
     file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const stat = fstatSync(file);
     if (!stat.isFile()) throw new QuorateError('file-invalid', `the PIN file ${path} is not a regular file`);
-    if ((stat.mode & OTHERS) !== 0 && !isSystemdCredential(path, env)) {
+    if ((stat.mode & GROUP_AND_WORLD_BITS) !== 0 && !isSystemdCredential(path, env)) {
       const mode = (stat.mode & 0o777).toString(8);
       throw new QuorateError(
         'file-mode',

@@ -13,9 +13,9 @@ export interface PluginBundleLayout {
 }
 
 /** The argument with which the plugin only loads its addon, from the folder that the next argument names. */
-export const CHECK_ADDON_ARGUMENT = 'check-addon';
-/** The plugin's responses to `CHECK_ADDON_ARGUMENT`, on standard output. */
-export const ADDON_CHECK_RESULTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
+export const PKCS11_SELF_TEST_ARGUMENT = 'check-addon';
+/** The plugin's responses to `PKCS11_SELF_TEST_ARGUMENT`, on standard output. */
+export const PKCS11_SELF_TEST_RESULTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
 
 /** The running plugin file, from which the worker threads' code and addon are read. */
 export class PluginBundle {

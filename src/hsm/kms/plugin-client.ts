@@ -72,7 +72,7 @@ export class KmsPluginClient {
   }: PluginLaunchOptions): Promise<KmsPluginClient> {
     await checkDigest(command, sha256);
     const own = generatePluginCertificate({ client: true });
-    const [program = '', ...words] = [...(user === undefined ? [] : asUser(user)), command, ...args];
+    const [program = '', ...words] = [...(user === undefined ? [] : buildSetprivPrefix(user)), command, ...args];
     const child = spawn(program, words, {
       env: {
         ...env,
@@ -291,7 +291,7 @@ export class KmsPluginClient {
  * Returns a setpriv (util-linux) command prefix. Node can start a program as another user, but not with that user's
  * groups.
  */
-function asUser({ uid, gids }: UnixUserAndGroupIds): readonly string[] {
+function buildSetprivPrefix({ uid, gids }: UnixUserAndGroupIds): readonly string[] {
   return ['setpriv', `--reuid=${uid}`, `--regid=${String(gids[0])}`, `--groups=${gids.join(',')}`, '--'];
 }
 

@@ -40,10 +40,10 @@ export async function runPlugin(
   // Ctrl-C reaches the whole group, and systemd's SIGTERM the whole unit, before the server has finished with the seal.
   // Without a listener, SIGUSR1 opens the inspector, which exposes memory.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1'] as const) process.on(signal, () => undefined);
-  const folder = privateFolder(launch.socketParent);
+  const folder = createSocketFolder(launch.socketParent);
   setLogDescriptor(SERVER_LOG_DESCRIPTOR);
   const pins = new Set<PinSource>();
-  const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () => readable(pins, env));
+  const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () => readAvailablePins(pins, env));
   const end = (): void => {
     forward();
     folder.remove();
@@ -106,7 +106,7 @@ export async function runPlugin(
 }
 
 /** Returns the PINs that are currently readable. No library has seen the others. */
-function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, string | undefined>>): readonly Secret[] {
+function readAvailablePins(sources: Iterable<PinSource>, env: Readonly<Record<string, string | undefined>>): readonly Secret[] {
   return [...sources].flatMap((source) => {
     try {
       return [readPin(source, env)];
@@ -119,7 +119,7 @@ function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, str
 const PARENT_POLL_INTERVAL_MS = 500;
 
 /** Creates a private folder for the socket. `remove` may be called twice. */
-function privateFolder(parent: string | undefined): {
+function createSocketFolder(parent: string | undefined): {
   readonly socket: string;
   readonly path: string;
   remove(): void;

@@ -13,7 +13,7 @@ export interface SealHealth {
 }
 
 /** Merges the health of all seals in the process for its title. A server has two seals during a migration. */
-export class SealHealthRegistry {
+export class ProcessTitleHealth {
   readonly #states = new Map<string, SealHealth>();
   readonly #tell: (state: SealHealth) => void;
 
@@ -45,16 +45,16 @@ export class SealHealthRegistry {
   }
 }
 
-const MISSING = 'degraded, stored without ';
-const AWAY = 'no answer from ';
+const DEGRADED_PREFIX = 'degraded, stored without ';
+const NO_RESPONSE_PREFIX = 'no answer from ';
 /** The title overwrites the process's arguments, and cannot be longer than they are. */
 const MAX_TITLE_LENGTH = 200;
 
 /** @param program the path of the plugin's file. */
 export function formatProcessTitle(program: string, { missing, away }: SealHealth): string {
   const parts = [
-    ...(missing.length === 0 ? [] : [`${MISSING}${missing.join(', ')}`]),
-    ...(away.length === 0 ? [] : [`${AWAY}${away.join(', ')}`]),
+    ...(missing.length === 0 ? [] : [`${DEGRADED_PREFIX}${missing.join(', ')}`]),
+    ...(away.length === 0 ? [] : [`${NO_RESPONSE_PREFIX}${away.join(', ')}`]),
   ];
   const state = parts.length === 0 ? 'all tokens' : parts.join('; ');
   return `quorate-kms ${program}: ${state.replace(/\p{C}/gu, '?').slice(0, MAX_TITLE_LENGTH)}`;
@@ -70,5 +70,5 @@ export function parseProcessTitle(commandLine: string, program: string): SealHea
   const parts = commandLine.slice(start.length).replace(/\0+$/, '').split('; ');
   const listed = (words: string): readonly string[] =>
     parts.flatMap((part) => (part.startsWith(words) ? part.slice(words.length).split(', ') : []));
-  return { missing: listed(MISSING), away: listed(AWAY) };
+  return { missing: listed(DEGRADED_PREFIX), away: listed(NO_RESPONSE_PREFIX) };
 }

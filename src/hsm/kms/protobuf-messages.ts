@@ -28,10 +28,10 @@ interface WrapperRequest {
   readonly plaintext: Uint8Array;
   /** The input of Decrypt. */
   readonly blob: BlobInfo;
-  readonly options: Options;
+  readonly options: WrapperOptions;
 }
 
-interface Options {
+interface WrapperOptions {
   /** Additional data to authenticate; OpenBao's seal sends none. */
   readonly aad: Uint8Array;
   /** The seal stanza, without the settings that the server consumes itself. */

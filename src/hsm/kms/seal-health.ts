@@ -153,7 +153,7 @@ class ShareHolderTracker {
    */
   uses(name: string, key: HsmKeyReference): boolean {
     const before = this.#present.get(name);
-    if (before !== undefined && isSame(before, key)) return false;
+    if (before !== undefined && isSameKey(before, key)) return false;
     this.#present.set(name, key);
     // Decryption results of the previous key do not apply to the new one.
     if (before !== undefined) for (const { opened } of this.#kept.values()) opened.delete(name);
@@ -172,7 +172,7 @@ class ShareHolderTracker {
   decrypted(kind: StoredKind, keys: HsmKeysByTokenName): Map<string, boolean> {
     const before = this.#kept.get(kind);
     // If the HSM keys are the same, keep the earlier results until the tokens respond again.
-    const opened = new Map(before !== undefined && areSame(before.keys, keys) ? before.opened : []);
+    const opened = new Map(before !== undefined && areSameKeys(before.keys, keys) ? before.opened : []);
     this.#kept.set(kind, { keys, opened });
     return opened;
   }
@@ -198,7 +198,7 @@ class ShareHolderTracker {
     const present = this.#present.get(name);
     return [...this.#kept.values()].some(({ keys, opened }) => {
       const key = keys.get(name);
-      return key === undefined || !(opened.get(name) ?? (present === undefined || isSame(present, key)));
+      return key === undefined || !(opened.get(name) ?? (present === undefined || isSameKey(present, key)));
     });
   }
 
@@ -208,17 +208,17 @@ class ShareHolderTracker {
   }
 }
 
-function areSame(some: HsmKeysByTokenName, others: HsmKeysByTokenName): boolean {
+function areSameKeys(some: HsmKeysByTokenName, others: HsmKeysByTokenName): boolean {
   return (
     some.size === others.size &&
     [...some].every(([name, key]) => {
       const other = others.get(name);
-      return other !== undefined && isSame(key, other);
+      return other !== undefined && isSameKey(key, other);
     })
   );
 }
 
-function isSame(one: HsmKeyReference, other: HsmKeyReference): boolean {
+function isSameKey(one: HsmKeyReference, other: HsmKeyReference): boolean {
   return (
     one.serial === other.serial && one.id === other.id && one.key === other.key && one.mechanism === other.mechanism
   );
@@ -228,7 +228,7 @@ function isSame(one: HsmKeyReference, other: HsmKeyReference): boolean {
 type StoredKind = 'root key' | 'recovery key';
 
 /** Prefixes of the plaintexts with which health checks and `bao operator diagnose` test the seal. */
-const PROBES = ['Heartbeat ', 'diagnose-'].map((text) => Buffer.from(text));
+const PROBE_PREFIXES = ['Heartbeat ', 'diagnose-'].map((text) => Buffer.from(text));
 /** The sizes of the challenge that a joining peer must decrypt: 24 random bytes, or 16 with earlier servers. */
 const CHALLENGE_BYTES = [16, 24];
 const SHA256_DIGITS = 64;
@@ -243,7 +243,7 @@ export function detectStoredKeyType(plaintext: Uint8Array): StoredKind | undefin
   // The root key is in a JSON list of base64 strings: ["...
   if (plaintext[0] === 0x5b && plaintext[1] === 0x22) return 'root key';
   if (length === 1 || CHALLENGE_BYTES.includes(length)) return undefined;
-  if (PROBES.some((probe) => probe.equals(plaintext.subarray(0, probe.length)))) return undefined;
+  if (PROBE_PREFIXES.some((probe) => probe.equals(plaintext.subarray(0, probe.length)))) return undefined;
   // Checksums in sha256sum's format: the digits, two spaces, the name.
   if (length > SHA256_DIGITS && plaintext[SHA256_DIGITS] === 0x20 && plaintext[SHA256_DIGITS + 1] === 0x20) {
     return undefined;

@@ -237,7 +237,7 @@ export class HsmSeal {
    */
   #recognise(answers: readonly HsmTokenCallSuccess<HsmKeyInSlot>[]): void {
     for (const [index, { token, value }] of answers.entries()) {
-      const twin = answers.slice(0, index).find((other) => isOneToken(other, { token, value }));
+      const twin = answers.slice(0, index).find((other) => isSameToken(other, { token, value }));
       if (twin !== undefined) {
         throw new QuorateError(
           'document-invalid',
@@ -264,7 +264,7 @@ function isConclusive(answer: HsmTokenCallResult<unknown>): boolean {
 }
 
 /** Compares the slot too, because some libraries report the same serial number, or none, for all their tokens. */
-function isOneToken(one: HsmTokenCallSuccess<HsmKeyInSlot>, other: HsmTokenCallSuccess<HsmKeyInSlot>): boolean {
+function isSameToken(one: HsmTokenCallSuccess<HsmKeyInSlot>, other: HsmTokenCallSuccess<HsmKeyInSlot>): boolean {
   return (
     one.value.serial === other.value.serial &&
     one.value.slot === other.value.slot &&

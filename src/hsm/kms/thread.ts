@@ -54,15 +54,15 @@ function serveToken(): void {
   const token = new HsmTokenSession(settings, process.env, memory);
   const worked = collectGarbageWhenIdle();
   port.on('message', (request: HsmWorkerRequest) => {
-    port.postMessage(reply(token, request));
+    port.postMessage(handleRequest(token, request));
     worked();
   });
 }
 
-function reply(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerReply {
+function handleRequest(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerReply {
   const { id } = request;
   try {
-    return { id, answer: perform(token, request) };
+    return { id, answer: dispatchRequest(token, request) };
   } catch (error) {
     // Only quorate's own messages leave the thread.
     const failure = isQuorateError(error)
@@ -75,7 +75,7 @@ function reply(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerRepl
   }
 }
 
-function perform(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerMethods[HsmWorkerMethodName]['answer'] {
+function dispatchRequest(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerMethods[HsmWorkerMethodName]['answer'] {
   switch (request.operation) {
     case 'load':
       token.load();

@@ -11,13 +11,13 @@ const POINT_BYTES = 65;
 const SIGNATURE_BYTES = 64;
 const SHARED_SECRET_BYTES = 32;
 /** The DER header of a 65-byte OCTET STRING. */
-const OCTETS = Uint8Array.of(0x04, POINT_BYTES);
+const OCTET_STRING_HEADER = Uint8Array.of(0x04, POINT_BYTES);
 
 /** See `Pkcs11Session.pointP256`. Tokens wrap the point in an OCTET STRING (PKCS#11 2.40); older ones return it raw. */
 export function readP256Point(p: Pkcs11js, module: PKCS11, session: Handle, key: Handle): Uint8Array | undefined {
   const value = readAttribute(module, session, key, p.CKA_EC_POINT);
   if (typeof value === 'string') return undefined;
-  const wrapped = value.length === POINT_BYTES + 2 && value[0] === OCTETS[0] && value[1] === OCTETS[1];
+  const wrapped = value.length === POINT_BYTES + 2 && value[0] === OCTET_STRING_HEADER[0] && value[1] === OCTET_STRING_HEADER[1];
   const point = wrapped ? value.slice(2) : value;
   return point.length === POINT_BYTES && point[0] === 0x04 ? point : undefined;
 }

@@ -8,7 +8,7 @@ interface Pkcs11ReturnValue {
 }
 
 /** PKCS#11 3.0 and 3.1 values that pkcs11js 2.1.7 calls CKR_VENDOR_DEFINED. */
-const NEWER: Readonly<Record<number, string>> = {
+const PKCS11_V3_RETURN_VALUES: Readonly<Record<number, string>> = {
   0x1b: 'CKR_ACTION_PROHIBITED',
   0x35: 'CKR_AEAD_DECRYPT_FAILED',
   0x201: 'CKR_TOKEN_RESOURCE_EXCEEDED',
@@ -26,20 +26,20 @@ export function readPkcs11ReturnValue(error: unknown): Pkcs11ReturnValue | undef
   const [, name = '', number] = match;
   if (name !== 'CKR_VENDOR_DEFINED') return { name };
   const value = Number(number ?? (error as { code?: unknown }).code ?? 0);
-  return { name: NEWER[value] ?? `CKR 0x${value.toString(16)}` };
+  return { name: PKCS11_V3_RETURN_VALUES[value] ?? `CKR 0x${value.toString(16)}` };
 }
 
-const named = (names: string): readonly string[] => names.split(' ').map((name) => `CKR_${name}`);
+const toCkrNames = (names: string): readonly string[] => names.split(' ').map((name) => `CKR_${name}`);
 
-interface Meaning {
+interface ErrorMapping {
   readonly code: ErrorCode;
   readonly words: string;
   readonly hint?: string;
 }
 
-const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
+const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = [
   [
-    named('PIN_INCORRECT PIN_INVALID PIN_LEN_RANGE'),
+    toCkrNames('PIN_INCORRECT PIN_INVALID PIN_LEN_RANGE'),
     {
       code: 'pin-wrong',
       words: 'the HSM token refused the PIN',
@@ -47,7 +47,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('PIN_LOCKED'),
+    toCkrNames('PIN_LOCKED'),
     {
       code: 'pin-locked',
       words: 'the PIN is locked after too many wrong attempts',
@@ -56,7 +56,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
   ],
   [
     // An HSM token that is being initialised gets its PIN after its label, so no PIN was compared.
-    named('USER_PIN_NOT_INITIALIZED'),
+    toCkrNames('USER_PIN_NOT_INITIALIZED'),
     {
       code: 'hsm-token-uninitialised',
       words: 'the HSM token has no user PIN yet',
@@ -64,7 +64,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('PIN_EXPIRED PIN_TOO_WEAK'),
+    toCkrNames('PIN_EXPIRED PIN_TOO_WEAK'),
     {
       code: 'pin-unusable',
       words: "the HSM token's PIN has expired or is too weak",
@@ -72,7 +72,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('TOKEN_NOT_PRESENT DEVICE_REMOVED SLOT_ID_INVALID TOKEN_NOT_RECOGNIZED'),
+    toCkrNames('TOKEN_NOT_PRESENT DEVICE_REMOVED SLOT_ID_INVALID TOKEN_NOT_RECOGNIZED'),
     {
       code: 'hsm-token-missing',
       words: 'the HSM token is not available',
@@ -80,7 +80,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named(
+    toCkrNames(
       'SESSION_HANDLE_INVALID SESSION_CLOSED CRYPTOKI_NOT_INITIALIZED OBJECT_HANDLE_INVALID KEY_HANDLE_INVALID USER_NOT_LOGGED_IN OPERATION_ACTIVE OPERATION_NOT_INITIALIZED OPERATION_CANCEL_FAILED',
     ),
     {
@@ -90,7 +90,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('MECHANISM_INVALID MECHANISM_PARAM_INVALID FUNCTION_NOT_SUPPORTED'),
+    toCkrNames('MECHANISM_INVALID MECHANISM_PARAM_INVALID FUNCTION_NOT_SUPPORTED'),
     {
       code: 'hsm-mechanism-missing',
       words: 'the HSM token does not support this PKCS#11 mechanism or its parameters',
@@ -98,7 +98,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('KEY_FUNCTION_NOT_PERMITTED KEY_TYPE_INCONSISTENT KEY_SIZE_RANGE ACTION_PROHIBITED'),
+    toCkrNames('KEY_FUNCTION_NOT_PERMITTED KEY_TYPE_INCONSISTENT KEY_SIZE_RANGE ACTION_PROHIBITED'),
     {
       code: 'hsm-key-unfit',
       words: "the HSM key's attributes, type or size do not allow this operation",
@@ -106,15 +106,15 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     },
   ],
   [
-    named('ENCRYPTED_DATA_INVALID ENCRYPTED_DATA_LEN_RANGE AEAD_DECRYPT_FAILED'),
+    toCkrNames('ENCRYPTED_DATA_INVALID ENCRYPTED_DATA_LEN_RANGE AEAD_DECRYPT_FAILED'),
     {
       code: 'hsm-decryption-failed',
       words: 'the ciphertext was not encrypted with this key, or was modified',
     },
   ],
-  [named('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'), { code: 'hsm-failed', words: 'the HSM token is write-protected' }],
+  [toCkrNames('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'), { code: 'hsm-failed', words: 'the HSM token is write-protected' }],
   [
-    named('SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED'),
+    toCkrNames('SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED'),
     {
       code: 'hsm-failed',
       words: 'other programs have too many open sessions with the HSM token',
@@ -124,18 +124,18 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
 ];
 
 /** C_Login errors that are unrelated to the PIN, besides those of a missing device or lost session. */
-const NOT_THE_PIN = new Set(
-  named(
+const NON_PIN_LOGIN_ERRORS = new Set(
+  toCkrNames(
     'HOST_MEMORY DEVICE_MEMORY FUNCTION_NOT_SUPPORTED SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED SESSION_READ_ONLY_EXISTS USER_ANOTHER_ALREADY_LOGGED_IN USER_TOO_MANY_TYPES USER_TYPE_INVALID USER_PIN_NOT_INITIALIZED',
   ),
 );
-const AWAY: ReadonlySet<string> = new Set(['hsm-token-missing', 'hsm-session-lost']);
+const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['hsm-token-missing', 'hsm-session-lost']);
 
 /**
  * Generic errors with which some HSM tokens reject a tampered ciphertext. SoftHSM 2.6.1 returns CKR_GENERAL_ERROR, as
  * it does for real failures.
  */
-const VAGUE = new Set(named('GENERAL_ERROR FUNCTION_FAILED DATA_INVALID DATA_LEN_RANGE ARGUMENTS_BAD'));
+const GENERIC_ERRORS = new Set(toCkrNames('GENERAL_ERROR FUNCTION_FAILED DATA_INVALID DATA_LEN_RANGE ARGUMENTS_BAD'));
 
 /**
  * Converts a failed library call to an error whose message names the CKR value:
@@ -163,8 +163,8 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   const { name } = answer;
   // SoftHSM 2.6.1 returns this for an unsupported OAEP hash.
   const meant = name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
-  const known = MEANINGS.find(([names]) => names.includes(meant))?.[1];
-  if (call === 'C_Login' && !NOT_THE_PIN.has(name) && !isOfLogin(known?.code)) {
+  const known = ERROR_MAPPINGS.find(([names]) => names.includes(meant))?.[1];
+  if (call === 'C_Login' && !NON_PIN_LOGIN_ERRORS.has(name) && !explainsLoginFailure(known?.code)) {
     return new QuorateError(
       'pin-unclear',
       `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`,
@@ -176,7 +176,7 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   if (known !== undefined) {
     return new QuorateError(known.code, `${known.words} (${name} from ${call})`, omitUndefined({ hint: known.hint }));
   }
-  if (call === 'C_Decrypt' && VAGUE.has(name)) {
+  if (call === 'C_Decrypt' && GENERIC_ERRORS.has(name)) {
     return new QuorateError(
       'hsm-decryption-failed',
       `the HSM token could not decrypt: the ciphertext was not encrypted with this key, or the token failed (${name} from ${call})`,
@@ -187,8 +187,8 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   });
 }
 
-function isOfLogin(code: ErrorCode | undefined): boolean {
-  return code !== undefined && (code.startsWith('pin-') || AWAY.has(code));
+function explainsLoginFailure(code: ErrorCode | undefined): boolean {
+  return code !== undefined && (code.startsWith('pin-') || UNAVAILABLE_CODES.has(code));
 }
 
 /** Runs one library call, and converts its errors with `toPkcs11Error`. */

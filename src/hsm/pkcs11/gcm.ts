@@ -16,7 +16,7 @@ export interface GcmCiphertext {
  * C_EncryptInit with C_Encrypt, and C_DecryptInit with C_Decrypt.
  * @param room the output buffer's size in bytes.
  */
-interface Ciphering {
+interface CipherOperations {
   encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array;
   decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, room: number): Uint8Array;
 }
@@ -36,10 +36,10 @@ const MAX_APPENDED_IV_BYTES = 16;
  */
 export class Pkcs11GcmCipher {
   readonly #pkcs11js: Pkcs11js;
-  readonly #ciphering: Ciphering;
+  readonly #ciphering: CipherOperations;
   #order: readonly IvStrategy[] = IV_STRATEGIES;
 
-  constructor(pkcs11js: Pkcs11js, ciphering: Ciphering) {
+  constructor(pkcs11js: Pkcs11js, ciphering: CipherOperations) {
     this.#pkcs11js = pkcs11js;
     this.#ciphering = ciphering;
   }

@@ -58,7 +58,7 @@ export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { labe
     { type: p.CKA_VALUE_LEN, value: bits / 8 },
     { type: p.CKA_ENCRYPT, value: true },
     { type: p.CKA_DECRYPT, value: true },
-    ...(strict ? not(p, 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
+    ...(strict ? disableAttributes(p, 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
   ];
   return generateWithStrictTemplate(
     'C_GenerateKey',
@@ -79,12 +79,12 @@ export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { labe
     { type: p.CKA_MODULUS_BITS, value: bits },
     { type: p.CKA_PUBLIC_EXPONENT, value: toBufferView(RSA_PUBLIC_EXPONENT) },
     { type: p.CKA_ENCRYPT, value: true },
-    ...(strict ? not(p, 'CKA_VERIFY', 'CKA_WRAP') : []),
+    ...(strict ? disableAttributes(p, 'CKA_VERIFY', 'CKA_WRAP') : []),
   ];
   const privateTemplate = (strict: boolean): Template => [
     ...privateKeyTemplate(p, label, id),
     { type: p.CKA_DECRYPT, value: true },
-    ...(strict ? not(p, 'CKA_SIGN', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
+    ...(strict ? disableAttributes(p, 'CKA_SIGN', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
   ];
   const mechanism = { mechanism: p.CKM_RSA_PKCS_KEY_PAIR_GEN };
   return generateWithStrictTemplate(
@@ -112,13 +112,13 @@ export function generateP256(
     ...baseKeyTemplate(p, label, id),
     { type: p.CKA_EC_PARAMS, value: toBufferView(P256_PARAMETERS) },
     { type: p.CKA_VERIFY, value: signs },
-    ...not(p, 'CKA_ENCRYPT', 'CKA_WRAP'),
+    ...disableAttributes(p, 'CKA_ENCRYPT', 'CKA_WRAP'),
   ];
   const privateTemplate: Template = [
     ...privateKeyTemplate(p, label, id),
     { type: p.CKA_SIGN, value: signs },
     { type: p.CKA_DERIVE, value: !signs },
-    ...not(p, 'CKA_DECRYPT', 'CKA_UNWRAP'),
+    ...disableAttributes(p, 'CKA_DECRYPT', 'CKA_UNWRAP'),
   ];
   const mechanism = { mechanism: p.CKM_EC_KEY_PAIR_GEN };
   return callPkcs11('C_GenerateKeyPair', () =>
@@ -144,7 +144,7 @@ function baseKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
   ];
 }
 
-function not(p: Pkcs11js, ...names: readonly string[]): Template {
+function disableAttributes(p: Pkcs11js, ...names: readonly string[]): Template {
   const constants = p as unknown as Readonly<Record<string, number>>;
   return names.map((name) => ({ type: constants[name] ?? 0, value: false }));
 }

@@ -18,29 +18,29 @@ import {
 
 let library: Pkcs11Library | undefined;
 const sessions = new Map<number, Pkcs11Session>();
-let last = 0;
+let lastSessionId = 0;
 
-function answer({ on, method, args }: Pkcs11ChildProcessRequest): unknown {
+function handleRequest({ on, method, args }: Pkcs11ChildProcessRequest): unknown {
   if (on === 'process') {
     const [path, user] = args as [string, UnixUserAndGroupIds | undefined];
-    if (user !== undefined) become(user);
+    if (user !== undefined) dropPrivileges(user);
     library = openPkcs11Library(path);
     return undefined;
   }
   if (library === undefined) throw new QuorateError('bug', 'the PKCS#11 library was used before it was opened');
   if (on === 'library') {
-    if (method !== 'openSession') return call(library, method, args);
-    last += 1;
-    sessions.set(last, library.openSession(...(args as Parameters<Pkcs11Library['openSession']>)));
-    return last;
+    if (method !== 'openSession') return callMethod(library, method, args);
+    lastSessionId += 1;
+    sessions.set(lastSessionId, library.openSession(...(args as Parameters<Pkcs11Library['openSession']>)));
+    return lastSessionId;
   }
   const session = sessions.get(on);
   if (session === undefined) throw new QuorateError('bug', 'the PKCS#11 session is not open');
   if (method === 'close') sessions.delete(on);
-  return call(session, method, args);
+  return callMethod(session, method, args);
 }
 
-function become({ uid, gids }: UnixUserAndGroupIds): void {
+function dropPrivileges({ uid, gids }: UnixUserAndGroupIds): void {
   // Load quorate's addon first, because the target user may not be allowed to read it.
   loadPkcs11js();
   process.setgroups?.([...gids]);
@@ -48,7 +48,7 @@ function become({ uid, gids }: UnixUserAndGroupIds): void {
   process.setuid?.(uid);
 }
 
-function call(target: object, method: string, args: readonly unknown[]): unknown {
+function callMethod(target: object, method: string, args: readonly unknown[]): unknown {
   const found: unknown = Reflect.get(target, method);
   if (typeof found !== 'function') throw new QuorateError('bug', `unknown PKCS#11 method ${method}`);
   return Reflect.apply(found, target, args) as unknown;
@@ -64,7 +64,7 @@ process.on('message', (request: Pkcs11ChildProcessRequest) => {
   const args = request.args.map((arg) => deserialiseSecrets(arg, secrets));
   const start = performance.now();
   try {
-    const value = answer({ ...request, args });
+    const value = handleRequest({ ...request, args });
     reply({ id, ms: performance.now() - start, value });
   } catch (error) {
     reply({ id, ms: performance.now() - start, error: serialiseError(error) });

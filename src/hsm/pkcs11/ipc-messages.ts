@@ -26,7 +26,7 @@ export type Pkcs11ChildProcessReply = { readonly id: number; readonly ms: number
   | { readonly error: { readonly code: ErrorCode; readonly message: string } & QuorateErrorDetails }
 );
 
-type Later<T> = T extends (...args: infer A) => infer R ? (...args: A) => Promise<R> : never;
+type Promisified<T> = T extends (...args: infer A) => infer R ? (...args: A) => Promise<R> : never;
 
 /** The library methods that are forwarded to the child process. The parent handles opening and closing separately. */
 export type Pkcs11LibraryMethod = Exclude<
@@ -37,9 +37,9 @@ export type Pkcs11LibraryMethod = Exclude<
 export type Pkcs11SessionMethod = Exclude<keyof Pkcs11Session, 'close'>;
 
 /** A session in the child process, with asynchronous versions of the `Pkcs11Session` methods. */
-export type OutOfProcessPkcs11Session = { readonly [K in Pkcs11SessionMethod]: Later<Pkcs11Session[K]> };
+export type OutOfProcessPkcs11Session = { readonly [K in Pkcs11SessionMethod]: Promisified<Pkcs11Session[K]> };
 
-const isPlain = (value: object): boolean => Object.getPrototypeOf(value) === Object.prototype;
+const isPlainObject = (value: object): boolean => Object.getPrototypeOf(value) === Object.prototype;
 
 /**
  * Replaces secrets with their bytes, for the pipe to quorate's child process. The caller wipes the copies in `bytes`.
@@ -50,13 +50,13 @@ export function serialiseSecrets(value: unknown, bytes: Uint8Array[]): unknown {
     bytes.push(copy);
     return { secret: copy };
   }
-  if (typeof value !== 'object' || value === null || !isPlain(value)) return value;
+  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, serialiseSecrets(one, bytes)]));
 }
 
 /** Reverses `serialiseSecrets`. Adds the new secrets to `secrets`, for the caller to wipe. */
 export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
-  if (typeof value !== 'object' || value === null || !isPlain(value)) return value;
+  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value;
   const { secret } = value as { secret?: unknown };
   if (secret instanceof Uint8Array) {
     const made = new Secret(secret);

@@ -86,7 +86,7 @@ const SESSION_METHODS: readonly Pkcs11SessionMethod[] = [
   'decryptOaep',
 ];
 
-const SLOW: ReadonlySet<string> = new Set([
+const SLOW_METHODS: ReadonlySet<string> = new Set([
   'openLibrary',
   'initialiseToken',
   'generateAes',
@@ -110,7 +110,7 @@ export async function openPkcs11LibraryInChildProcess(
   options: RemoteOptions,
 ): Promise<OutOfProcessPkcs11Library> {
   assertPathIsNotFileContent(path);
-  const host = new Host(path, options);
+  const host = new LibraryHostProcess(path, options);
   try {
     await host.ask('process', 'openLibrary', [path, options.user]);
   } catch (error) {
@@ -142,21 +142,21 @@ export async function openPkcs11LibraryInChildProcess(
   };
 }
 
-interface Waiting {
+interface PendingCall {
   readonly method: string;
   readonly timer: NodeJS.Timeout;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: QuorateError) => void;
 }
 
-class Host {
+class LibraryHostProcess {
   readonly #path: string;
   readonly #timeout: number;
   readonly #signal: AbortSignal;
   readonly #openTimeout: number | undefined;
   readonly #child: ChildProcess;
-  readonly #words: PrintedText;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #words: LibraryOutput;
+  readonly #waiting = new Map<number, PendingCall>();
   lastDuration = 0;
   #last = 0;
   #ended: QuorateError | undefined;
@@ -174,7 +174,7 @@ class Host {
       // Capture the library's output: it must stay out of quorate's own, and may explain a failed start.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
-    this.#words = new PrintedText(this.#child, env);
+    this.#words = new LibraryOutput(this.#child, env);
     this.#child.on('message', (reply: Pkcs11ChildProcessReply) => {
       this.#settle(reply);
     });
@@ -204,7 +204,7 @@ class Host {
     const id = (this.#last += 1);
     return new Promise((resolve, reject) => {
       const opening = method === 'openLibrary' ? this.#openTimeout : undefined;
-      const limit = opening ?? (SLOW.has(method) ? this.#timeout * SLOW_FACTOR : this.#timeout);
+      const limit = opening ?? (SLOW_METHODS.has(method) ? this.#timeout * SLOW_FACTOR : this.#timeout);
       const timer = setTimeout(() => {
         this.#fail(
           new QuorateError(
@@ -279,8 +279,8 @@ class Host {
   }
 }
 
-const PRINTED_BYTES = 4096;
-const PRINTED_LINES = 4;
+const MAX_OUTPUT_BYTES = 4096;
+const MAX_OUTPUT_LINES = 4;
 /** How long to wait for the remaining output of a terminated process. */
 const OUTPUT_DRAIN_TIMEOUT_MS = 500;
 /** The names of variables that may contain a PIN. */
@@ -290,7 +290,7 @@ const SECRET_VARIABLE_PATTERN = /PIN|PASS|SECRET|TOKEN|KEY/i;
  * Collects a vendor library's output, which usually explains a failed start. Output is discarded once the first PIN is
  * sent, because some libraries print all their input.
  */
-class PrintedText {
+class LibraryOutput {
   readonly #child: ChildProcess;
   readonly #env: Readonly<Record<string, string | undefined>>;
   #text = '';
@@ -301,7 +301,7 @@ class PrintedText {
     this.#env = env;
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
-        if (this.#open) this.#text = `${this.#text}${chunk.toString()}`.slice(-PRINTED_BYTES);
+        if (this.#open) this.#text = `${this.#text}${chunk.toString()}`.slice(-MAX_OUTPUT_BYTES);
       });
     }
   }
@@ -337,7 +337,7 @@ class PrintedText {
       .split('\n')
       .map((line) => line.replace(/[\p{C}\u2028\u2029]/gu, ' ').trim())
       .filter((line) => line !== '' && !secrets.some((secret) => line.includes(secret)))
-      .slice(-PRINTED_LINES);
+      .slice(-MAX_OUTPUT_LINES);
     if (lines.length === 0) return error;
     const hint = `${error.hint === undefined ? '' : `${error.hint} `}The library printed: ${lines.join(' / ')}`;
     return new QuorateError(error.code, error.message, { hint });

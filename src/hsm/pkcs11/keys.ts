@@ -137,15 +137,15 @@ export function readAttribute(
 }
 
 /** The attributes common to all keys, and those of each class (PKCS#11 2.40, 4.6 to 4.10). */
-const EVERY = ['CKA_KEY_TYPE', 'CKA_LABEL', 'CKA_ID', 'CKA_TOKEN', 'CKA_PRIVATE', 'CKA_MODIFIABLE', 'CKA_LOCAL'];
-const GUARDED = ['CKA_SENSITIVE', 'CKA_ALWAYS_SENSITIVE', 'CKA_EXTRACTABLE', 'CKA_NEVER_EXTRACTABLE', 'CKA_DERIVE'];
-const BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
+const COMMON_ATTRIBUTES = ['CKA_KEY_TYPE', 'CKA_LABEL', 'CKA_ID', 'CKA_TOKEN', 'CKA_PRIVATE', 'CKA_MODIFIABLE', 'CKA_LOCAL'];
+const NON_PUBLIC_KEY_ATTRIBUTES = ['CKA_SENSITIVE', 'CKA_ALWAYS_SENSITIVE', 'CKA_EXTRACTABLE', 'CKA_NEVER_EXTRACTABLE', 'CKA_DERIVE'];
+const ATTRIBUTES_BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
   secret: [
-    ...[...EVERY, ...GUARDED, 'CKA_ENCRYPT', 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP'],
+    ...[...COMMON_ATTRIBUTES, ...NON_PUBLIC_KEY_ATTRIBUTES, 'CKA_ENCRYPT', 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP'],
     'CKA_VALUE_LEN',
   ],
-  private: [...EVERY, ...GUARDED, 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_UNWRAP'],
-  public: [...EVERY, 'CKA_DERIVE', 'CKA_ENCRYPT', 'CKA_VERIFY', 'CKA_WRAP'],
+  private: [...COMMON_ATTRIBUTES, ...NON_PUBLIC_KEY_ATTRIBUTES, 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_UNWRAP'],
+  public: [...COMMON_ATTRIBUTES, 'CKA_DERIVE', 'CKA_ENCRYPT', 'CKA_VERIFY', 'CKA_WRAP'],
 };
 
 /**
@@ -158,16 +158,16 @@ export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle,
     const value = readAttribute(module, session, handle, type);
     return typeof value === 'string' ? undefined : value;
   };
-  const ofClass = numberOf(read(pkcs11js.CKA_CLASS));
+  const ofClass = decodeNumber(read(pkcs11js.CKA_CLASS));
   const found = KEY_CLASSES.find((one) => classNumbers(pkcs11js)[one] === ofClass) ?? 'secret';
-  const types = BY_CLASS[found].map((name) => constants[name] ?? 0);
-  const known = readTogether(module, session, handle, types) ?? new Map(types.map((type) => [type, read(type)]));
+  const types = ATTRIBUTES_BY_CLASS[found].map((name) => constants[name] ?? 0);
+  const known = readAttributes(module, session, handle, types) ?? new Map(types.map((type) => [type, read(type)]));
   const flags = Object.fromEntries(
-    Object.entries(KEY_FLAGS).map(([name, constant]) => [name, booleanOf(known.get(constants[constant] ?? 0))]),
+    Object.entries(KEY_FLAGS).map(([name, constant]) => [name, decodeBoolean(known.get(constants[constant] ?? 0))]),
   ) as Record<Pkcs11KeyFlag, boolean | undefined>;
-  const type = numberOf(known.get(pkcs11js.CKA_KEY_TYPE));
+  const type = decodeNumber(known.get(pkcs11js.CKA_KEY_TYPE));
   const isRsa = type === pkcs11js.CKK_RSA;
-  const bytes = isRsa ? read(pkcs11js.CKA_MODULUS)?.length : numberOf(known.get(pkcs11js.CKA_VALUE_LEN));
+  const bytes = isRsa ? read(pkcs11js.CKA_MODULUS)?.length : decodeNumber(known.get(pkcs11js.CKA_VALUE_LEN));
   return {
     handle,
     class: found,
@@ -180,7 +180,7 @@ export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle,
 }
 
 /** Reads several attributes in one call. Returns undefined if any is unreadable; the others may still be readable. */
-function readTogether(
+function readAttributes(
   module: PKCS11,
   session: Handle,
   object: Handle,
@@ -201,11 +201,11 @@ function readTogether(
   }
 }
 
-function numberOf(value: Uint8Array | undefined): number | undefined {
+function decodeNumber(value: Uint8Array | undefined): number | undefined {
   return value === undefined || value.length === 0 ? undefined : Number(decodeUlong(value));
 }
 
-function booleanOf(value: Uint8Array | undefined): boolean | undefined {
+function decodeBoolean(value: Uint8Array | undefined): boolean | undefined {
   return value?.length === 1 ? value[0] !== 0 : undefined;
 }
 

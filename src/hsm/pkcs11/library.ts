@@ -28,7 +28,7 @@ export interface Pkcs11LibraryInfo {
 
 const OS_LOCKING = 0x2;
 /** The variable with non-standard initialisation parameters for a library, such as NSS's database folder. */
-const PARAMETERS = 'QUORATE_PKCS11_PARAMETERS';
+const PARAMETERS_VARIABLE = 'QUORATE_PKCS11_PARAMETERS';
 
 /**
  * A loaded PKCS#11 library, initialised for multi-threaded use.
@@ -155,7 +155,7 @@ export class Pkcs11Library {
    * `hsm-token-ambiguous` (the new token cannot be distinguished from another), and as `toPkcs11Error`.
    */
   initialiseToken(token: HsmToken, label: string, pins: { readonly so: Secret; readonly user: Secret }): HsmToken {
-    return initialiseIn(this, this.#module, token, label, pins);
+    return initialiseHsmToken(this, this.#module, token, label, pins);
   }
 
   /**
@@ -198,7 +198,7 @@ export function openPkcs11Library(path: string): Pkcs11Library {
   try {
     module.load(path);
   } catch (error) {
-    throw unloadable(path, error);
+    throw createLoadError(path, error);
   }
   return new Pkcs11Library(path, pkcs11js, module, initialise(module, path));
 }
@@ -212,7 +212,7 @@ function assertNoBrokenSlot([first]: readonly UnreadablePkcs11Slot[]): void {
 
 function initialise(module: PKCS11, path: string): boolean {
   try {
-    const libraryParameters = process.env[PARAMETERS] ?? '';
+    const libraryParameters = process.env[PARAMETERS_VARIABLE] ?? '';
     module.C_Initialize({ flags: OS_LOCKING, ...(libraryParameters === '' ? {} : { libraryParameters }) });
     return true;
   } catch (error) {
@@ -225,7 +225,7 @@ function initialise(module: PKCS11, path: string): boolean {
 }
 
 /** Classifies a dlopen error. Its text is not included, because it can quote the file. */
-function unloadable(path: string, error: unknown): QuorateError {
+function createLoadError(path: string, error: unknown): QuorateError {
   const text = error instanceof Error ? error.message : '';
   const hint = 'Use the path of the PKCS#11 library (.so) that came with the HSM.';
   const answer = readPkcs11ReturnValue(error);
@@ -249,7 +249,7 @@ const SO = 0;
 const LABEL_BYTES = 32;
 
 /** See `Pkcs11Library.initialiseToken`. */
-function initialiseIn(
+function initialiseHsmToken(
   library: Pkcs11Library,
   module: PKCS11,
   token: HsmToken,

@@ -79,7 +79,7 @@ export const command = defineCommand({
     const { output, signal, cwd } = context;
     const programs = await context.programs();
     if (values.stop !== undefined) {
-      await stop(context, resolve(cwd, values.stop));
+      await stopKeptRehearsal(context, resolve(cwd, values.stop));
       return EXIT.done;
     }
     if (values.scenario === 'wallet' || values.scenario === 'database') {
@@ -142,12 +142,12 @@ export const command = defineCommand({
       progress: (title, work) => output.progress(title, work),
       signal,
       keep: values.keep === true,
-      seal: seal === 'shamir' || seal === 'transit' ? seal : sealMaker(context, seal),
+      seal: seal === 'shamir' || seal === 'transit' ? seal : createSealFactory(context, seal),
       ...(values.interactive === true
         ? { play: (homes) => createTerminalParticipantPrompts(context, programs, { homes }) }
         : {}),
     });
-    output.result({ ...rehearsal }, () => lines(rehearsal, Date.now() - started));
+    output.result({ ...rehearsal }, () => renderSummaryLines(rehearsal, Date.now() - started));
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
   },
 });
@@ -217,7 +217,7 @@ async function runAndReport<Result extends ScenarioResult>(
 }
 
 /** Stops a kept cluster. Files that the user added to its folder are deleted only after confirmation. */
-async function stop(context: CommandContext, folder: string): Promise<void> {
+async function stopKeptRehearsal(context: CommandContext, folder: string): Promise<void> {
   const { output, prompts } = context;
   const [{ stopRunningRehearsal, removeFilesAndEmptyFolders }, { run }] = await Promise.all([
     import('../../local-cluster/stop-running-rehearsal.ts'),
@@ -228,7 +228,7 @@ async function stop(context: CommandContext, folder: string): Promise<void> {
   let rest = left;
   if (rest.length > 0 && prompts.interactive) {
     output.say(`These files in ${folder} were not created by the rehearsal:`);
-    for (const line of shortened(rest)) output.say(line);
+    for (const line of summariseFiles(rest)) output.say(line);
     if (await prompts.confirm('Delete them as well?')) {
       await removeFilesAndEmptyFolders(folder, rest, standing);
       rest = [];
@@ -239,20 +239,20 @@ async function stop(context: CommandContext, folder: string): Promise<void> {
     `${stopped.length === 0 ? 'no peer was running' : `stopped ${stopped.join(', ')}`}; ${fate}`,
     ...(rest.length === 0
       ? []
-      : [`kept these files in ${folder}, because the rehearsal did not create them:`, ...shortened(rest)]),
+      : [`kept these files in ${folder}, because the rehearsal did not create them:`, ...summariseFiles(rest)]),
   ]);
 }
 
 const MAX_LISTED_FILES = 10;
 
 /** Formats a short list of files, with deeply nested files collapsed into their folders. */
-function shortened(files: readonly string[]): string[] {
+function summariseFiles(files: readonly string[]): string[] {
   const names = [...new Set(files.map((file) => file.replace(/^([^/]+\/[^/]+\/).*$/, '$1')))];
   const more = names.length - MAX_LISTED_FILES;
   return [...names.slice(0, MAX_LISTED_FILES).map((name) => `  ${name}`), ...(more > 0 ? [`  and ${more} more`] : [])];
 }
 
-function sealMaker(context: CommandContext, kind: string): (folder: string) => Promise<SoftHsmSeal> {
+function createSealFactory(context: CommandContext, kind: string): (folder: string) => Promise<SoftHsmSeal> {
   return async (folder) => {
     const [{ createSoftHsmSeal }, { installPlugin, renderPluginStanza }, { findInstalledPkcs11Libraries }] =
       await Promise.all([
@@ -274,7 +274,7 @@ function sealMaker(context: CommandContext, kind: string): (folder: string) => P
   };
 }
 
-function lines(rehearsal: RehearsalResult, milliseconds: number): string[] {
+function renderSummaryLines(rehearsal: RehearsalResult, milliseconds: number): string[] {
   const { directory, ceremony, record, initRecord, unsealRecord, report, verified, kept, shares, threshold } =
     rehearsal;
   const ofInit =
@@ -297,12 +297,12 @@ function lines(rehearsal: RehearsalResult, milliseconds: number): string[] {
     `  check it again  quorate ceremony verify ${record} \\`,
     `                    --allowed-signers ${join(directory, 'allowed_signers')}`,
     ...(kept
-      ? practiceLines(rehearsal)
+      ? renderPracticeLines(rehearsal)
       : ['', '  The cluster is stopped. Delete the folder when you no longer need it.']),
   ];
 }
 
-function practiceLines({ directory, custodians }: RehearsalResult): string[] {
+function renderPracticeLines({ directory, custodians }: RehearsalResult): string[] {
   const [first] = custodians;
   const inside = (path: string): string => `'${relative(directory, path)}'`;
   return [

@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildArgumentIdentifyingPostgresProcess } from '../../local-cluster/stop-running-rehearsal.ts';
+import { buildPostgresMarkerArgument } from '../../local-cluster/stop-running-rehearsal.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
@@ -130,7 +130,7 @@ export class TemporaryPostgres {
       // The default socket folder belongs to the machine's own PostgreSQL.
       '--unix_socket_directories=',
       '--fsync=off',
-      buildArgumentIdentifyingPostgresProcess(folder),
+      buildPostgresMarkerArgument(folder),
     ]);
     await this.#waitUntil(async () => {
       if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');

@@ -11,7 +11,7 @@ import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 export const BIN_FOLDER = 'bin';
 
 /** Waits for a line, so that no command starts before the watchdog knows its process group. */
-const GATE = 'read -r go || exit; exec </dev/null';
+const WAIT_FOR_START_SCRIPT = 'read -r go || exit; exec </dev/null';
 
 export interface ScenarioShellOptions {
   /** Targets of additional symlinks, by path in the rehearsal's folder. */
@@ -69,7 +69,7 @@ export class ScenarioShell {
   /** @throws QuorateError `cancelled` once the shell is closed; `program-failed` if no process can be started. */
   async run(command: string): Promise<ShellCommandResult> {
     this.#assertOpen();
-    const child = spawn('/bin/sh', ['-c', `${GATE}\n${command}`], {
+    const child = spawn('/bin/sh', ['-c', `${WAIT_FOR_START_SCRIPT}\n${command}`], {
       cwd: this.#directory,
       env: this.#env,
       detached: true,

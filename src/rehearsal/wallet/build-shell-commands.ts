@@ -52,6 +52,6 @@ export function buildGnupgHomeEnvPrefix(directory: string, { gnupgHome }: Simula
   return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
 }
 
-export function buildSignerNameAndSshKeyFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
+export function buildSignerFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
   return `--as ${name} --key ${relative(directory, sshKeyFile)}`;
 }

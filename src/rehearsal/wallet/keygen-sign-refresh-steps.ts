@@ -20,7 +20,7 @@ import {
   buildMpcNodeShellCommand,
   buildKeyShareRefreshCommand,
   buildSignCommand,
-  buildSignerNameAndSshKeyFlags,
+  buildSignerFlags,
   KEY_SHARE_REFRESH_COORDINATOR_COMMAND,
   buildGnupgHomeEnvPrefix,
 } from './build-shell-commands.ts';
@@ -145,7 +145,7 @@ export async function rehearseShareBackupDecryptionTest(
     custodians.map((one) =>
       transcript.run(
         one.name,
-        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildSignerNameAndSshKeyFlags(directory, one)}`,
+        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildSignerFlags(directory, one)}`,
       ),
     ),
   );

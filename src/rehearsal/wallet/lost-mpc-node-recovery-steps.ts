@@ -17,7 +17,7 @@ import {
 import {
   buildMpcNodeShellCommand,
   buildSignCommand,
-  buildSignerNameAndSshKeyFlags,
+  buildSignerFlags,
   buildGnupgHomeEnvPrefix,
 } from './build-shell-commands.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
@@ -95,7 +95,7 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
     RESTORING_CUSTODIANS.map(async (name) => {
       const person = getSimulatedCustodian(people, name);
       const receipt = `${name}.receipt`;
-      const options = `${buildSignerNameAndSshKeyFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
+      const options = `${buildSignerFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
       await transcript.run(
         name,
         `${buildGnupgHomeEnvPrefix(directory, person)} quorate ceremony join ${invitation} ${options}`,
@@ -131,7 +131,7 @@ export async function signAndVerifyRestoreCeremonyRecord(
     signers.map(async (one) => {
       await transcript.run(
         one.name,
-        `quorate ceremony sign ${record} ${buildSignerNameAndSshKeyFlags(directory, one)}`,
+        `quorate ceremony sign ${record} ${buildSignerFlags(directory, one)}`,
       );
       return `${toSignatureFileBaseName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
     }),

@@ -41,8 +41,8 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, paths) {
-    const every = seconds('every', values.every);
-    const within = seconds('within', values.within) ?? 0;
+    const every = parseOptionalSeconds('every', values.every);
+    const within = parseOptionalSeconds('within', values.within) ?? 0;
     const { session } = await logInToCluster(context, values, { unchecked: true });
     // Use the server's clock, which dated the secrets. It reports whole seconds, so round up.
     const { serverTime = Date.now() } = await session.peer.health({ signal: context.signal });
@@ -65,13 +65,13 @@ export const command = defineCommand({
       owner: secret.owner ?? null,
       state,
       version: secret.version,
-      written: dateOf(secret.written),
+      written: toIsoString(secret.written),
       rotateEvery: secret.rotateEvery ?? values.every ?? null,
-      due: due === undefined ? null : dateOf(due),
+      due: due === undefined ? null : toIsoString(due),
     }));
     const { unread } = found;
     context.output.result({ secrets: shown, unread, examined: judged.length }, (width) =>
-      rows.length === 0 ? [] : formatTableToWidth(...tableOf(context, rows, now), width),
+      rows.length === 0 ? [] : formatTableToWidth(...buildTable(context, rows, now), width),
     );
     summarise(context, judged, wanting.length, found);
     return wanting.length + unread.length === 0 ? EXIT.done : EXIT.unverified;
@@ -88,7 +88,7 @@ const ACTION_REQUIRED_STATES: ReadonlySet<SecretRotationStatus> = new Set(['due'
 /** The maximum number of unchecked paths to print. The JSON result lists them all. */
 const MAX_LISTED_PATHS = 20;
 
-function tableOf(
+function buildTable(
   { output: { paint } }: CommandContext,
   rows: readonly EvaluatedSecret[],
   now: number,
@@ -127,8 +127,8 @@ function summarise(
 }
 
 /** @throws QuorateError `usage`. */
-function seconds(name: string, text: string | undefined): number | undefined {
+function parseOptionalSeconds(name: string, text: string | undefined): number | undefined {
   return text === undefined ? undefined : parseDurationOption(name, text, '90d or 12h');
 }
 
-const dateOf = (time: number): string => new Date(time).toISOString();
+const toIsoString = (time: number): string => new Date(time).toISOString();

@@ -67,8 +67,8 @@ export const command = defineCommand({
         try {
           if (secret === undefined)
             throw new QuorateError('bug', 'the rotation program finished before the secret was read');
-          const fields = newFields(words[0] ?? '', end, printed);
-          const version = await store(context, secret, fields, () =>
+          const fields = parseProgramOutput(words[0] ?? '', end, printed);
+          const version = await storeOrUndo(context, secret, fields, () =>
             runUndoProgram(context, values.undo, env, printed),
           );
           context.output.result({ path, version }, () => [`rotated  ${path}, version ${version}`]);
@@ -132,7 +132,7 @@ async function resolveKvLocation(asker: VaultRequester, path: string, signal: Ab
  * @param undo revokes a value that was not stored, and describes the result.
  * @returns the new version.
  */
-async function store(
+async function storeOrUndo(
   context: CommandContext,
   { session, path, place, read }: RotatedSecret,
   fields: Readonly<Record<string, unknown>>,
@@ -157,7 +157,7 @@ async function store(
  * Parses the rotation program's output.
  * @throws QuorateError `program-failed`.
  */
-function newFields(
+function parseProgramOutput(
   name: string,
   { status, signal }: ChildJobExit,
   printed: Uint8Array,

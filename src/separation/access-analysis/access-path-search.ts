@@ -5,12 +5,12 @@ import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } f
 import type { PolicyEvaluator, EffectivePermission } from './policy-evaluator.ts';
 import {
   tokenRoleAllowsPolicy,
-  listEntityTokensWithoutRolePolicies,
-  hasTokenRolePolicyLists,
+  listBaseEntityTokens,
+  tokenRoleDefinesAllowedPolicies,
   listTokensIssuedByTokenRole,
 } from './tokens-issued-by-roles.ts';
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
-import { RemovableDenyRuleSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
+import { DenyRuleBypassSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
 import {
   joinEscalationSteps,
   type TokenWithEscalationSteps,
@@ -50,7 +50,7 @@ export class AccessPathSearch {
   readonly #seen = new Set<string>();
   readonly #queue: TokenWithEscalationSteps[] = [];
   readonly #visited: TokenWithEscalationSteps[] = [];
-  readonly #removals: RemovableDenyRuleSearch;
+  readonly #removals: DenyRuleBypassSearch;
   /** Escalations that need two credentials. Each is tried with every credential, whether found earlier or later. */
   readonly #pending = new Map<string, (other: TokenWithEscalationSteps) => void>();
   /** Namespaces in which any policy can be obtained. `#admin` holds those that are under full control. */
@@ -67,7 +67,7 @@ export class AccessPathSearch {
   constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
     this.#world = world;
     this.#evaluator = evaluator;
-    this.#removals = new RemovableDenyRuleSearch(world, evaluator);
+    this.#removals = new DenyRuleBypassSearch(world, evaluator);
     this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
       nodes
         .filter(({ cluster }) => cluster === world.export.cluster)
@@ -150,7 +150,7 @@ export class AccessPathSearch {
         );
         break;
       case 'edits':
-        // `RemovableDenyRuleSearch` has already registered the credential.
+        // `DenyRuleBypassSearch` has already registered the credential.
         break;
       case 'login':
         this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
@@ -182,7 +182,7 @@ export class AccessPathSearch {
         for (const one of listTokensIssuedByTokenRole(this.#world, effect.role, credential)) {
           this.#push(one, step(`creates a token with ${path}`));
         }
-        if (finding.sudo && !hasTokenRolePolicyLists(effect.role)) {
+        if (finding.sudo && !tokenRoleDefinesAllowedPolicies(effect.role)) {
           this.#takePolicies(effect.role.namespace, step(`uses ${path} to create tokens with any policy`));
         }
         this.#attach(
@@ -278,7 +278,7 @@ export class AccessPathSearch {
   #enterMount(accessor: string, trail: readonly PrivilegeEscalationStep[]): void {
     for (const role of this.#world.rolesAt(accessor)) this.#logIn(role, trail);
     for (const entity of this.#world.entitiesAt(accessor)) {
-      for (const one of listEntityTokensWithoutRolePolicies(entity)) this.#push(one, trail);
+      for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
     }
   }
 
@@ -289,7 +289,7 @@ export class AccessPathSearch {
     if (effect.kind === 'entities') {
       for (const entity of this.#world.entities()) {
         if (entity.namespace !== effect.namespace) continue;
-        for (const one of listEntityTokensWithoutRolePolicies(entity)) this.#push(one, trail);
+        for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
       }
       return;
     }
@@ -326,7 +326,7 @@ export class AccessPathSearch {
       const rules = this.#evaluator.rulesOf(reader.credential);
       for (const node of this.#nodes) {
         if (!node.namespace.startsWith(namespace)) continue;
-        for (const { power, rule } of rulesAnywhere(rules, ['data', node.wallet, 'envelopes'])) {
+        for (const { power, rule } of findRulesUnderAnyMount(rules, ['data', node.wallet, 'envelopes'])) {
           const last = { text: `${OPERATION_VERBS[power]} ${rule.namespace}${rule.path}`, rule };
           this.#reach(node, power, [...joinEscalationSteps(trail, reader.trail), last]);
         }
@@ -384,7 +384,7 @@ function escalateViaNewAuthMethod(
     for (const mount of new Set([...own, ...below])) {
       if (there.some(({ path }) => `${mount}/`.startsWith(path))) continue;
       const made = evaluator.allows(maker.credential, mounts + mount, WRITE_BITS, true);
-      const used = made && writesLogin(evaluator, user.credential, `${namespace}auth/${mount}`);
+      const used = made && findRoleWriteStep(evaluator, user.credential, `${namespace}auth/${mount}`);
       if (made === undefined || used === undefined) continue;
       const text = `enables an auth method with ${formatPlaceholderPath(mounts + mount)}`;
       return [...joinEscalationSteps([...maker.trail, { text, rule: made }], user.trail), used];
@@ -393,7 +393,7 @@ function escalateViaNewAuthMethod(
   };
 }
 
-function writesLogin(
+function findRoleWriteStep(
   evaluator: PolicyEvaluator,
   credential: SimulatedVaultToken,
   mount: string,
@@ -418,12 +418,12 @@ function listPathPrefixes(path: string): readonly string[] {
 const RESERVED_MOUNTS = new Set(['sys', 'auth', 'identity', 'cubbyhole']);
 
 /** Finds rules that allow reading or overwriting a path that ends in `end`, under any mount. */
-function rulesAnywhere(
+function findRulesUnderAnyMount(
   rules: readonly NamespacedPolicyRule[],
   end: readonly string[],
 ): readonly { readonly power: 'read' | 'overwrite'; readonly rule: NamespacedPolicyRule }[] {
   const by = (bits: number): NamespacedPolicyRule | undefined =>
-    rules.find((one) => (one.bits & bits) !== 0 && endsIn(one, end));
+    rules.find((one) => (one.bits & bits) !== 0 && ruleMatchesSuffix(one, end));
   const [read, overwrite] = [by(CAPABILITY_BITS.read), by(CAPABILITY_BITS.update | CAPABILITY_BITS.patch)];
   return [
     ...(read === undefined ? [] : [{ power: 'read', rule: read } as const]),
@@ -431,7 +431,7 @@ function rulesAnywhere(
   ];
 }
 
-function endsIn(rule: NamespacedPolicyRule, end: readonly string[]): boolean {
+function ruleMatchesSuffix(rule: NamespacedPolicyRule, end: readonly string[]): boolean {
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return false;
   const parts = rule.path.replace(/\*$/, '').split('/');
   if (RESERVED_MOUNTS.has(parts[0] ?? '')) return false;

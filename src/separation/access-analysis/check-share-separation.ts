@@ -14,12 +14,12 @@ import type {
   AccessMatrixRow,
 } from './findings.ts';
 import { findThresholdBreaches, buildAccessMatrixRow } from './share-threshold-breaches.ts';
-import { PrincipalOwnerIndex, type PrincipalOwner, type PrincipalAccess } from './group-principals-by-person.ts';
+import { PrincipalsByPerson, type PersonWithPrincipals, type PrincipalAccess } from './group-principals-by-person.ts';
 import { listPrincipals, listSudoPaths } from './principals.ts';
 import { AccessPathSearch, type ShareAccessPath } from './access-path-search.ts';
 import { indexWhoCanEditPolicies } from './deny-policy-removal/who-can-edit-policies.ts';
 import { listSensitiveEndpoints } from './sensitive-endpoints.ts';
-import { buildEntityIdentityProfile, buildPersonIdentityProfile } from './identity-matching.ts';
+import { identifyEntity, identifyPerson } from './identity-matching.ts';
 import { ClusterAccessModel } from './cluster-model.ts';
 
 export interface ShareSeparationProofOptions {
@@ -85,9 +85,9 @@ export function proveShareSeparation(
   }
   doubts.push(...findCrossClusterCaTrust(all, worlds));
   const known = [...worlds.values()].flatMap((world) =>
-    world.entities().map((entity) => buildEntityIdentityProfile(world, entity)),
+    world.entities().map((entity) => identifyEntity(world, entity)),
   );
-  const people = new PrincipalOwnerIndex(all, [...known, ...(topology.people ?? []).map(buildPersonIdentityProfile)]);
+  const people = new PrincipalsByPerson(all, [...known, ...(topology.people ?? []).map(identifyPerson)]);
   const judged = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
   if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
   const found = judged.flatMap(({ breaches: some }) => some);
@@ -128,7 +128,7 @@ export function proveShareSeparation(
  */
 function noteAssumedDistinctPeople(
   { name, threshold }: WalletShareLayout,
-  people: PrincipalOwnerIndex,
+  people: PrincipalsByPerson,
   accused: ReadonlySet<PrincipalAccess>,
 ): readonly ShareSeparationReportNote[] {
   const readers = people.each().flatMap(({ name: who, parts }) => {
@@ -211,8 +211,8 @@ function findSharedClusterBreaches(
 
 function buildAccessMatrix(
   { wallets }: WalletTopology,
-  people: PrincipalOwnerIndex,
-  guilty: readonly PrincipalOwner[],
+  people: PrincipalsByPerson,
+  guilty: readonly PersonWithPrincipals[],
 ): readonly AccessMatrixRow[] {
   const shown = new Map(guilty.map((person) => [person.name, person]));
   const accused = new Set(guilty.flatMap(({ parts }) => parts));

@@ -16,7 +16,7 @@ export interface PrincipalAccess {
 }
 
 /** A set of principals, on any clusters, that may belong to one person or workload. */
-export interface PrincipalOwner {
+export interface PersonWithPrincipals {
   /** The name shown in the access matrix. */
   readonly name: string;
   readonly parts: readonly PrincipalAccess[];
@@ -33,7 +33,7 @@ interface OwnedPrincipal extends IdentityWithLoginConstraints {
 const UNKNOWN_OWNER = 'somebody else';
 
 /** Index of the exported principals by the person or workload that owns, or may own, them. */
-export class PrincipalOwnerIndex {
+export class PrincipalsByPerson {
   readonly #logins: readonly OwnedPrincipal[];
   readonly #owners = new Map<PrincipalAccess, unknown>();
   /** The distinct owners of each principal name. */
@@ -45,7 +45,7 @@ export class PrincipalOwnerIndex {
     const names = groupNamesOfSamePerson([...reaching.map(({ principal }) => principal.whom), ...known]);
     const kinds = new Map<string, Set<IdentityKind>>();
     for (const { principal } of reaching) {
-      const owner = ownerOf(principal.whom, names);
+      const owner = findOwner(principal.whom, names);
       if (owner === undefined) continue;
       const there = kinds.get(owner) ?? new Set();
       for (const kind of principal.whom.kinds) there.add(kind);
@@ -53,11 +53,11 @@ export class PrincipalOwnerIndex {
     }
     this.#logins = reaching.map((part): OwnedPrincipal => {
       const { whom } = part.principal;
-      const owner = ownerOf(whom, names);
+      const owner = findOwner(whom, names);
       if (owner !== undefined) {
         return { part, owner, marks: { ...whom.marks, somebody: [owner], kind: [...(kinds.get(owner) ?? [])] } };
       }
-      const somebody = whom.oneOf === undefined ? {} : { somebody: someOf(whom, names) };
+      const somebody = whom.oneOf === undefined ? {} : { somebody: listPossibleOwners(whom, names) };
       return { part, marks: { ...whom.marks, ...somebody, kind: whom.kinds } };
     });
     for (const { part, owner } of this.#logins) {
@@ -68,11 +68,11 @@ export class PrincipalOwnerIndex {
   }
 
   /** Returns one entry per known owner with all their principals, and one entry for each remaining principal. */
-  each(): readonly PrincipalOwner[] {
+  each(): readonly PersonWithPrincipals[] {
     const byOwner = Map.groupBy(this.#logins, ({ owner }) => owner);
     const others = byOwner.get(undefined) ?? [];
     byOwner.delete(undefined);
-    return [...byOwner.values(), ...others.map((one) => [one])].map((logins) => this.#personOf(partsOf(logins)));
+    return [...byOwner.values(), ...others.map((one) => [one])].map((logins) => this.#personOf(listAccesses(logins)));
   }
 
   /**
@@ -81,13 +81,13 @@ export class PrincipalOwnerIndex {
    * named.
    * @param enough must be monotonic: adding principals never makes it false.
    */
-  reaching(enough: Enough): { readonly persons: readonly PrincipalOwner[]; readonly isWhole: boolean } {
-    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (some) => enough(partsOf(some)));
+  reaching(enough: IsSufficient): { readonly persons: readonly PersonWithPrincipals[]; readonly isWhole: boolean } {
+    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (some) => enough(listAccesses(some)));
     const numbers = new Map(this.#logins.map(({ part }, number) => [part, number]));
-    const found = new Map<string, PrincipalOwner>();
+    const found = new Map<string, PersonWithPrincipals>();
     for (const set of sets) {
-      const owned = partsOf(set.filter(({ owner }) => owner !== undefined));
-      const open = partsOf(set.filter(({ owner }) => owner === undefined));
+      const owned = listAccesses(set.filter(({ owner }) => owner !== undefined));
+      const open = listAccesses(set.filter(({ owner }) => owner === undefined));
       const some = enough(owned) ? owned : minimisePrincipals(enough(open) ? open : [...owned, ...open], enough);
       const parts = [...owned, ...open].filter((part) => some.includes(part));
       const key = parts.map((part) => numbers.get(part)).join();
@@ -96,7 +96,7 @@ export class PrincipalOwnerIndex {
     return { persons: [...found.values()], isWhole };
   }
 
-  #personOf(parts: readonly PrincipalAccess[]): PrincipalOwner {
+  #personOf(parts: readonly PrincipalAccess[]): PersonWithPrincipals {
     // A token is identified only by a number, so prefer the name of another of the owner's principals.
     const isToken = ({ principal: { kind } }: PrincipalAccess): boolean => kind === 'token';
     const known = [...parts.filter((part) => !isToken(part)), ...parts.filter(isToken)];
@@ -111,14 +111,14 @@ export class PrincipalOwnerIndex {
   }
 }
 
-type Enough = (parts: readonly PrincipalAccess[]) => boolean;
+type IsSufficient = (parts: readonly PrincipalAccess[]) => boolean;
 
-function partsOf(logins: readonly OwnedPrincipal[]): readonly PrincipalAccess[] {
+function listAccesses(logins: readonly OwnedPrincipal[]): readonly PrincipalAccess[] {
   return logins.map(({ part }) => part);
 }
 
 /** Returns a minimal subset that satisfies `enough`, preferring earlier principals. */
-function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): readonly PrincipalAccess[] {
+function minimisePrincipals(parts: readonly PrincipalAccess[], enough: IsSufficient): readonly PrincipalAccess[] {
   const needed: PrincipalAccess[] = [];
   let left = parts;
   while (left.length > 0 && !enough(needed)) {
@@ -149,13 +149,13 @@ export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): NamesGr
   return names;
 }
 
-function ownerOf({ names: own }: IdentityProfile, names: NamesGroupedByPerson): string | undefined {
+function findOwner({ names: own }: IdentityProfile, names: NamesGroupedByPerson): string | undefined {
   const [first] = own ?? [];
   return first === undefined ? undefined : names.of(first);
 }
 
 /** Returns the named owners that match `oneOf`, plus `UNKNOWN_OWNER` if other names can match too. */
-function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: NamesGroupedByPerson): readonly string[] {
+function listPossibleOwners({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: NamesGroupedByPerson): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');

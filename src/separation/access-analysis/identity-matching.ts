@@ -42,21 +42,21 @@ const SINGLE_VALUED_CLAIMS = new Set([...NAME_CLAIMS, ...JOB_CLAIMS, 'oid', 'cli
 const JOB_SUBJECT = /^(?:repo|project_path|system:serviceaccount|organization|spiffe):/i;
 
 /** Builds a name that is scoped to one auth method of one cluster. */
-function localName(world: ClusterAccessModel, accessor: string, name: string): string {
+function buildLocalName(world: ClusterAccessModel, accessor: string, name: string): string {
   return `login ${world.export.clusterId} ${accessor} ${name.toLowerCase()}`;
 }
 
 /** Normalises a person's name: `CORP\alice` becomes `alice@corp`. */
-function personName(name: string): string {
+function normalisePersonIdentity(name: string): string {
   const plain = name.normalize('NFKC').toLowerCase().trim();
   const [domain, user, ...more] = plain.split('\\');
   return `person ${user === undefined || more.length > 0 ? plain : `${user}@${domain ?? ''}`}`;
 }
 
 /** Returns a name that identifies the same person or job on every cluster, if there is one. */
-function commonName(type: string, issuer: string, name: string): string | undefined {
+function buildGlobalName(type: string, issuer: string, name: string): string | undefined {
   if (type === 'kubernetes') return undefined;
-  return JOB_SUBJECT.test(name) ? `job ${issuer} ${name}` : personName(name);
+  return JOB_SUBJECT.test(name) ? `job ${issuer} ${name}` : normalisePersonIdentity(name);
 }
 
 /**
@@ -64,27 +64,27 @@ function commonName(type: string, issuer: string, name: string): string | undefi
  * @param isNode whether `quorate.yaml` names it as an MPC node's role. It is then assumed to admit only that node,
  * unless the export shows that it needs no secret id, or which JWT issuers it trusts.
  */
-export function buildRoleIdentityProfile(
+export function identifyRoleUsers(
   world: ClusterAccessModel,
   role: NamespacedRole,
   isNode: boolean,
 ): IdentityProfile {
   const { type, kind, name, accessor, bound } = role;
-  const fixed = [localName(world, accessor, role.roleId ?? name)];
-  const trusts = trustsOf(world, accessor);
+  const fixed = [buildLocalName(world, accessor, role.roleId ?? name)];
+  const trusts = getTrustedIssuers(world, accessor);
   if (type === 'approle') return role.open ? ANY_IDENTITY : { names: fixed, kinds: ['machine'], marks: {} };
   if (isNode && (trusts === undefined || type === 'cert')) {
     return { names: [`node ${fixed[0] ?? ''} ${role.mount}${name}`], kinds: ['machine'], marks: {} };
   }
-  if (kind === 'user') return { names: [...fixed, personName(name)], kinds: ['person'], marks: {} };
+  if (kind === 'user') return { names: [...fixed, normalisePersonIdentity(name)], kinds: ['person'], marks: {} };
   // The export does not list the members of a directory's groups.
   if (HUMAN_AUTH_TYPES.has(type)) return { kinds: ['person'], marks: {} };
-  if (type === 'kubernetes') return { kinds: ['job'], marks: { ...issuerMarks(trusts), ...serviceAccount(bound) } };
+  if (type === 'kubernetes') return { kinds: ['job'], marks: { ...buildIssuerConstraints(trusts), ...buildServiceAccountConstraints(bound) } };
   if (type === 'cert') return buildCertificateProfile(bound);
   return buildClaimsProfile(role, trusts);
 }
 
-function serviceAccount(bound: NamespacedRole['bound']): LoginConstraints {
+function buildServiceAccountConstraints(bound: NamespacedRole['bound']): LoginConstraints {
   const [names, namespaces] = [bound['bound_service_account_names'], bound['bound_service_account_namespaces']];
   // A selector admits namespaces that are not listed.
   const open = bound['bound_service_account_namespace_selector'] !== undefined;
@@ -97,14 +97,14 @@ function serviceAccount(bound: NamespacedRole['bound']): LoginConstraints {
 function buildCertificateProfile(bound: NamespacedRole['bound']): IdentityProfile {
   const common = bound['allowed_common_names'] ?? bound['allowed_names'];
   if (common !== undefined) {
-    return { oneOf: common.map(personName), kinds: ['person', 'job'], marks: { 'certificate name': common } };
+    return { oneOf: common.map(normalisePersonIdentity), kinds: ['person', 'job'], marks: { 'certificate name': common } };
   }
   const authority = bound['certificate'];
   return { kinds: ['person', 'job'], marks: omitUndefined({ authority }) };
 }
 
 function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly string[] | undefined): IdentityProfile {
-  const claims = new Map(Object.entries(bound).flatMap(([key, values]) => claimOf(key, values)));
+  const claims = new Map(Object.entries(bound).flatMap(([key, values]) => parseBoundClaim(key, values)));
   const issuer = trusts?.join(' ') ?? '';
   const marks: Record<string, readonly string[]> = {};
   const userClaim = bound['user_claim']?.[0] ?? '';
@@ -115,17 +115,17 @@ function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly st
   const isJob =
     JOB_CLAIMS.some((claim) => claims.has(claim)) ||
     (named !== undefined && named.length > 0 && named.every((name) => JOB_SUBJECT.test(name)));
-  const oneOf = named?.flatMap((name) => commonName(type, issuer, name) ?? []);
+  const oneOf = named?.flatMap((name) => buildGlobalName(type, issuer, name) ?? []);
   return {
     ...(oneOf === undefined ? {} : { oneOf, isCalledOtherwise: true }),
     kinds: isJob ? ['job'] : ['person', 'job'],
     // A person can have accounts with several issuers, but a job gets its JWTs from one.
-    marks: isJob ? { ...marks, ...issuerMarks(trusts) } : marks,
+    marks: isJob ? { ...marks, ...buildIssuerConstraints(trusts) } : marks,
   };
 }
 
 /** Builds separate constraints for issuers identified by name and by key, because the two cannot be compared. */
-function issuerMarks(trusts: readonly string[] = []): LoginConstraints {
+function buildIssuerConstraints(trusts: readonly string[] = []): LoginConstraints {
   const [names, keys] = ['issuer:', 'key:'].map((start) => trusts.filter((one) => one.startsWith(start)));
   return {
     ...(names === undefined || names.length === 0 ? {} : { issuer: names }),
@@ -133,27 +133,27 @@ function issuerMarks(trusts: readonly string[] = []): LoginConstraints {
   };
 }
 
-function claimOf(key: string, values: readonly string[]): readonly (readonly [string, readonly string[]])[] {
+function parseBoundClaim(key: string, values: readonly string[]): readonly (readonly [string, readonly string[]])[] {
   if (key === 'bound_subject') return [['sub', values]];
   return key.startsWith('claim ') ? [[key.slice('claim '.length), values]] : [];
 }
 
 /** Describes an entity's identity, from its own name and those of its aliases. */
-export function buildEntityIdentityProfile(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
+export function identifyEntity(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
   const kinds = new Set<IdentityKind>(hasGeneratedName(entity) ? [] : ['person']);
   const names = entity.aliases.flatMap(({ name, mountAccessor }) => {
     const type = world.mountType(mountAccessor);
-    const local = localName(world, mountAccessor, name);
+    const local = buildLocalName(world, mountAccessor, name);
     if (type === 'approle' || type === 'token') {
       kinds.add('machine');
       return [local];
     }
-    const common = commonName(type, trustsOf(world, mountAccessor)?.join(' ') ?? '', name);
+    const common = buildGlobalName(type, getTrustedIssuers(world, mountAccessor)?.join(' ') ?? '', name);
     if (!HUMAN_AUTH_TYPES.has(type)) kinds.add('job');
     if (common?.startsWith('person') === true) kinds.add('person');
     return [local, ...(common === undefined ? [] : [common])];
   });
-  const own = hasGeneratedName(entity) ? [] : [personName(entity.name)];
+  const own = hasGeneratedName(entity) ? [] : [normalisePersonIdentity(entity.name)];
   return { names: [`entity ${world.export.clusterId} ${entity.id}`, ...own, ...names], kinds: [...kinds], marks: {} };
 }
 
@@ -163,23 +163,23 @@ function hasGeneratedName({ name }: ExportedEntity): boolean {
 }
 
 /** Describes a person who has all these names. */
-export function buildPersonIdentityProfile(names: readonly string[]): IdentityProfile {
-  return { names: names.map(personName), kinds: ['person'], marks: {} };
+export function identifyPerson(names: readonly string[]): IdentityProfile {
+  return { names: names.map(normalisePersonIdentity), kinds: ['person'], marks: {} };
 }
 
 /** Describes the unknown holder of a token. */
-export function buildTokenIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+export function identifyTokenHolder(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { names: [`token ${world.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
 }
 
 /**
  * Describes an external group's members. A directory or a JWT issuer defines them, so the export does not list them.
  */
-export function buildGroupIdentityProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+export function identifyGroupMembers(world: ClusterAccessModel, accessor: string): IdentityProfile {
   return { kinds: HUMAN_AUTH_TYPES.has(world.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
 }
 
-function trustsOf(world: ClusterAccessModel, accessor: string): readonly string[] | undefined {
+function getTrustedIssuers(world: ClusterAccessModel, accessor: string): readonly string[] | undefined {
   const trusts = world.mount(accessor)?.trusts;
   return trusts === undefined || trusts.length === 0 ? undefined : trusts;
 }
@@ -346,12 +346,12 @@ export function globsOverlap(one: string, other: string): boolean {
   if (!one.includes('*')) return globCovers(other, one);
   if (!other.includes('*')) return globCovers(one, other);
   // Both have a star, so only their prefixes and suffixes must be compatible: the middle parts can follow each other.
-  const [a, b] = [endsOf(one), endsOf(other)];
+  const [a, b] = [getGlobAffixes(one), getGlobAffixes(other)];
   return (
     (a.start.startsWith(b.start) || b.start.startsWith(a.start)) && (a.end.endsWith(b.end) || b.end.endsWith(a.end))
   );
 }
 
-function endsOf(glob: string): { readonly start: string; readonly end: string } {
+function getGlobAffixes(glob: string): { readonly start: string; readonly end: string } {
   return { start: glob.slice(0, glob.indexOf('*')), end: glob.slice(glob.lastIndexOf('*') + 1) };
 }

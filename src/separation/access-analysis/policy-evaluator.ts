@@ -3,7 +3,7 @@ import { CAPABILITY_BITS } from '../policy/parse.ts';
 import {
   renderRuleTemplate,
   renderTemplatedRuleWithWildcards,
-  renderTemplatedRuleForSelfEditingEntity,
+  renderRuleForAnyEntityValues,
   isTemplatedPath,
 } from '../policy/template.ts';
 import { type TokensIssuedByRole, listTokensIssuedByRole } from './tokens-issued-by-roles.ts';
@@ -51,7 +51,7 @@ export function renderPolicyRules(
   { entity, isFree }: SimulatedVaultToken,
 ): readonly (NamespacedPolicyRule | undefined)[] {
   return rules.map((rule) => {
-    const own = isFree === true ? renderTemplatedRuleForSelfEditingEntity(rule) : rule;
+    const own = isFree === true ? renderRuleForAnyEntityValues(rule) : rule;
     return own === undefined ? undefined : renderRuleTemplate(own, entity?.template, allow);
   });
 }
@@ -174,7 +174,7 @@ export class PolicyEvaluator {
     return key;
   }
 
-  /** Like `keyOf`, but also distinguishes restricted credentials by origin, which decides how a deny can be removed. */
+  /** Like `parseIdempotencyKeyOptions`, but also distinguishes restricted credentials by origin, which decides how a deny can be removed. */
   searchKey(credential: SimulatedVaultToken): string {
     const key = this.keyOf(credential);
     if (!this.isRestricted(credential)) return key;
@@ -222,7 +222,7 @@ export class PolicyEvaluator {
 
   /** Lists the names for which the credential's rules treat a path pattern differently. */
   names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
-    return listResourceNamesMatchedByRules(this.rulesOf(credential).map(pathOf), kind);
+    return listResourceNamesMatchedByRules(this.rulesOf(credential).map(parseFullRulePath), kind);
   }
 
   /** Returns the rule that grants a credential one of `bits` at a path, unless the path is denied. */
@@ -268,7 +268,7 @@ export class PolicyEvaluator {
     const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
     const speaking = new Map<SensitiveEndpoint, Grant[]>();
     for (const { key, rules } of filled) {
-      const paths = rules.map((rule) => (rule === undefined ? undefined : pathOf(rule)));
+      const paths = rules.map((rule) => (rule === undefined ? undefined : parseFullRulePath(rule)));
       for (const { rule: index, target } of this.#interests.get(key) ?? []) {
         const [rule, path] = [rules[index], paths[index]];
         // A rendered template may match fewer paths than it did before rendering.
@@ -279,11 +279,11 @@ export class PolicyEvaluator {
         else there.push({ rule, path });
       }
     }
-    const all = filled.flatMap(({ rules }) => rules.flatMap((rule) => (rule === undefined ? [] : [pathOf(rule)])));
+    const all = filled.flatMap(({ rules }) => rules.flatMap((rule) => (rule === undefined ? [] : [parseFullRulePath(rule)])));
     const findings: EffectivePermission[] = [];
     let isRestricted = false;
     for (const [target, grants] of speaking) {
-      for (const name of candidates(grants, all, target)) {
+      for (const name of listCandidateNames(grants, all, target)) {
         isRestricted ||= isOverridden(acl, grants, fillApiPathPattern(target.path, name));
         const finding = this.#try(credential, acl, target, name);
         if (finding !== undefined) findings.push(finding);
@@ -345,7 +345,7 @@ export function buildTemplateCacheKey({ entity, isFree }: SimulatedVaultToken): 
  * Lists the names for which the rules treat a target differently, and the existing names that a grant in `those`
  * covers.
  */
-function candidates(
+function listCandidateNames(
   those: readonly Grant[],
   all: readonly PolicyRulePath[],
   { path, names = [] }: SensitiveEndpoint,
@@ -357,7 +357,7 @@ function candidates(
   return [...new Set([...listResourceNamesMatchedByRules(all, path), ...there])];
 }
 
-function pathOf({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
+function parseFullRulePath({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
   return parsePolicyRulePath(namespace + path);
 }
 

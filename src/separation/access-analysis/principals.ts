@@ -6,10 +6,10 @@ import type { PolicyEvaluator } from './policy-evaluator.ts';
 import { listEntityLoginTokens } from './tokens-issued-by-roles.ts';
 import {
   type IdentityProfile,
-  buildEntityIdentityProfile,
-  buildGroupIdentityProfile,
-  buildRoleIdentityProfile,
-  buildTokenIdentityProfile,
+  identifyEntity,
+  identifyGroupMembers,
+  identifyRoleUsers,
+  identifyTokenHolder,
 } from './identity-matching.ts';
 import {
   buildNamespacedPolicyNames,
@@ -54,33 +54,33 @@ export function listPrincipals(
         .login(role)
         .map(({ namespace, token }) => [
           [namespace, `auth/${role.mount}login`, ...[...token].sort()].join(' '),
-          buildRoleIdentityProfile(world, role, true),
+          identifyRoleUsers(world, role, true),
         ]),
     ),
   );
   const all = [
-    ...tokens(world, byNodes),
+    ...listTokenPrincipals(world, byNodes),
     ...world.roles
       .filter(({ kind }) => kind !== 'token')
-      .map((role) => rolePrincipal(world, evaluator, role, ofNodes.has(role))),
-    ...entities(world, evaluator, ofNodes),
-    ...groups(world),
+      .map((role) => buildRolePrincipal(world, evaluator, role, ofNodes.has(role))),
+    ...listEntityPrincipals(world, evaluator, ofNodes),
+    ...listGroupPrincipals(world),
   ];
   return all.filter(
     (one) =>
       one.kind === 'root' ||
-      policiesOf(one).some((key) => evaluator.matters(key)) ||
+      listPrincipalPolicies(one).some((key) => evaluator.matters(key)) ||
       listSudoPaths(world, one).length > 0,
   );
 }
 
-function policiesOf({ credentials }: Principal): readonly NamespacedPolicyName[] {
+function listPrincipalPolicies({ credentials }: Principal): readonly NamespacedPolicyName[] {
   return [...new Set(credentials.flatMap(({ token, identity }) => [...token, ...identity]))];
 }
 
 /** Lists the paths on which a principal's policies grant `sudo`. */
 export function listSudoPaths(world: ClusterAccessModel, principal: Principal): readonly string[] {
-  return policiesOf(principal).flatMap((key) =>
+  return listPrincipalPolicies(principal).flatMap((key) =>
     (world.policies.get(key)?.rules ?? [])
       .filter(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0)
       .map(({ namespace, path }) => namespace + path),
@@ -92,13 +92,13 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
  * @param byNodes the profiles of MPC node logins. Such a token belongs to its node, whatever other names its entity
  * has.
  */
-function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
+function listTokenPrincipals(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
   const alike = new Map<
     string,
     { readonly credential: SimulatedVaultToken; readonly tokens: ExportedTokenMetadata[] }
   >();
   for (const token of world.export.tokens) {
-    const credential = tokenCredential(world, token);
+    const credential = buildTokenCredential(world, token);
     if (credential === undefined) continue;
     const { namespace, token: own, identity } = credential;
     const key = [namespace, own.join(), identity.join(), token.path, token.entity ?? ''].join(' ');
@@ -122,8 +122,8 @@ function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, Identity
       whom:
         node ??
         (owner === undefined
-          ? buildTokenIdentityProfile(world, first?.accessor ?? '')
-          : buildEntityIdentityProfile(world, owner)),
+          ? identifyTokenHolder(world, first?.accessor ?? '')
+          : identifyEntity(world, owner)),
       fix: `revoke the token: ${getVaultCliName(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
@@ -133,7 +133,7 @@ function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, Identity
  * Returns undefined for a disabled entity's token, which the server rejects. Exports omit the tokens of deleted
  * entities.
  */
-function tokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata): SimulatedVaultToken | undefined {
+function buildTokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata): SimulatedVaultToken | undefined {
   const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;
@@ -164,7 +164,7 @@ export function isMpcNodeAuthRole(
   );
 }
 
-function rolePrincipal(
+function buildRolePrincipal(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   role: NamespacedRole,
@@ -172,7 +172,7 @@ function rolePrincipal(
 ): Principal {
   const { namespace, mount, kind, name, type } = role;
   const where = mount.replace(/\/$/, '');
-  const whom = buildRoleIdentityProfile(world, role, isNode);
+  const whom = identifyRoleUsers(world, role, isNode);
   const isOpen = type === 'approle' && role.open;
   return {
     cluster: world.export.cluster,
@@ -191,7 +191,7 @@ function rolePrincipal(
 }
 
 /** Lists the entities as principals, with the tokens that their logins issue. */
-function entities(
+function listEntityPrincipals(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   ofNodes: ReadonlySet<NamespacedRole>,
@@ -201,12 +201,12 @@ function entities(
     kind: 'entity',
     name: `${known.namespace}entity ${known.entity.name}`,
     credentials: listEntityLoginTokens(world, evaluator, known, ofNodes),
-    whom: buildEntityIdentityProfile(world, known),
+    whom: identifyEntity(world, known),
   }));
 }
 
 /** Lists the external groups as principals. The members of internal groups are known, and evaluated as entities. */
-function groups(world: ClusterAccessModel): readonly Principal[] {
+function listGroupPrincipals(world: ClusterAccessModel): readonly Principal[] {
   return world.groups.flatMap(({ group, namespace }): readonly Principal[] => {
     if (group.type !== 'external' || group.alias === undefined) return [];
     const identity: readonly NamespacedPolicyName[] = world.groupPolicies(group.id);
@@ -218,7 +218,7 @@ function groups(world: ClusterAccessModel): readonly Principal[] {
         credentials: [
           { namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity, group: group.id },
         ],
-        whom: buildGroupIdentityProfile(world, group.alias.mountAccessor),
+        whom: identifyGroupMembers(world, group.alias.mountAccessor),
         narrow: `grant the policies of group ${group.name} to named people instead`,
       },
     ];

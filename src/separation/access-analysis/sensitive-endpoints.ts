@@ -19,7 +19,7 @@ export type SensitiveEndpointEffect =
   | { readonly kind: 'policies'; readonly namespace: string }
   /** Writes the text of a policy. */
   | { readonly kind: 'writes'; readonly namespace: string; readonly name: string }
-  /** Edits policies, identities or roles, which may detach a deny: see `RemovableDenyRuleSearch`. */
+  /** Edits policies, identities or roles, which may detach a deny: see `DenyRuleBypassSearch`. */
   | { readonly kind: 'edits' }
   | { readonly kind: 'login'; readonly role: NamespacedRole }
   | { readonly kind: 'mount'; readonly accessor: string }

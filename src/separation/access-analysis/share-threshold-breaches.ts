@@ -7,7 +7,7 @@ import type {
   ReportedEscalationStep,
   ReportedAccessPath,
 } from './findings.ts';
-import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './group-principals-by-person.ts';
+import type { PrincipalsByPerson, PersonWithPrincipals, PrincipalAccess } from './group-principals-by-person.ts';
 import type { ShareAccessPath } from './access-path-search.ts';
 import type { PrivilegeEscalationStep } from './privilege-escalation-steps.ts';
 import { buildPolicyRuleId } from './cluster-model.ts';
@@ -19,7 +19,7 @@ interface PrincipalPath {
 }
 
 interface WalletEvaluation {
-  readonly breaches: readonly { readonly breach: ShareSeparationBreach; readonly person: PrincipalOwner }[];
+  readonly breaches: readonly { readonly breach: ShareSeparationBreach; readonly person: PersonWithPrincipals }[];
   /** False if there were too many principals to check every combination that may have one owner. */
   readonly isWhole: boolean;
 }
@@ -28,17 +28,17 @@ interface WalletEvaluation {
  * Finds the identities that can read a threshold of a wallet's shares, or overwrite or destroy so many that fewer
  * remain. Control of a single node is not a breach, although it can stop a wallet that has no spare node.
  */
-export function findThresholdBreaches(wallet: WalletShareLayout, people: PrincipalOwnerIndex): WalletEvaluation {
+export function findThresholdBreaches(wallet: WalletShareLayout, people: PrincipalsByPerson): WalletEvaluation {
   const { name, threshold, nodes } = wallet;
   const needed = Math.max(2, nodes.length - threshold + 1);
-  const readers = people.reaching((parts) => reaches(wallet, parts, ['read'], threshold));
-  const harmers = people.reaching((parts) => reaches(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
+  const readers = people.reaching((parts) => reachesEnoughNodes(wallet, parts, ['read'], threshold));
+  const harmers = people.reaching((parts) => reachesEnoughNodes(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
   const read = readers.persons.map((person) => {
     const found = findShortestPaths(person, name, ['read']);
     const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} reconstruct the key`;
     return {
       person,
-      breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...evidence(found) } as const,
+      breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...buildBreachEvidence(found) } as const,
     };
   });
   const harmed = harmers.persons.map((person) => {
@@ -46,7 +46,7 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
     const what = `${person.name} can overwrite or destroy ${found.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
     return {
       person,
-      breach: { code: 'destroy-threshold', wallet: name, who: person.name, what, ...evidence(found) } as const,
+      breach: { code: 'destroy-threshold', wallet: name, who: person.name, what, ...buildBreachEvidence(found) } as const,
     };
   });
   return { breaches: [...read, ...harmed], isWhole: readers.isWhole && harmers.isWhole };
@@ -58,7 +58,7 @@ const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy
  * Reports whether the principals have one of `powers` over `needed` nodes. `acceptSharedRoot` exempts one cluster's
  * root.
  */
-function reaches(
+function reachesEnoughNodes(
   { name, acceptSharedRoot }: WalletShareLayout,
   parts: readonly PrincipalAccess[],
   powers: readonly ShareOperation[],
@@ -84,7 +84,7 @@ function reaches(
  * preferred to a token, because revoking one of the role's tokens fixes nothing.
  */
 function findShortestPaths(
-  { parts }: PrincipalOwner,
+  { parts }: PersonWithPrincipals,
   wallet: string,
   powers: readonly ShareOperation[],
 ): readonly PrincipalPath[] {
@@ -101,7 +101,7 @@ function findShortestPaths(
   return [...best.values()];
 }
 
-function evidence(found: readonly PrincipalPath[]): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
+function buildBreachEvidence(found: readonly PrincipalPath[]): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
   const changes = suggestFixes(found);
   return {
     nodes: found.map(({ way }) => way.node),
@@ -152,7 +152,7 @@ function toReportedStep({ text, rule }: PrivilegeEscalationStep): ReportedEscala
 
 export function buildAccessMatrixRow(
   wallets: readonly WalletShareLayout[],
-  person: PrincipalOwner,
+  person: PersonWithPrincipals,
   breach: boolean,
 ): AccessMatrixRow {
   const reach = wallets.flatMap(({ name: wallet, nodes }) =>

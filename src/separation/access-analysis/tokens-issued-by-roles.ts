@@ -135,9 +135,9 @@ export function listEntityLoginTokens(
     }
     // Without a matching role, the entity may still be able to log in through this auth method.
     if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
-    const isListed = world.rolesAt(accessor).some((role) => same(getRoleEntityAliasName(role) ?? '', name));
+    const isListed = world.rolesAt(accessor).some((role) => equalsIgnoringCase(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listEntityTokensWithoutRolePolicies(known))
+      for (const credential of listBaseEntityTokens(known))
         found.set(judge.searchKey(credential), credential);
   }
   return [...found.values()];
@@ -147,7 +147,7 @@ export function listEntityLoginTokens(
 const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
 
 /** Returns the entity's token with only its identity policies and `default`; none if the entity is disabled. */
-export function listEntityTokensWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
+export function listBaseEntityTokens(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
   if (entity.entity.disabled) return [];
   const { namespace, policies } = entity;
   return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];
@@ -163,9 +163,9 @@ function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean 
         return role.roleId === undefined || role.roleId === alias.name;
       case 'userpass':
       case 'radius':
-        return same(alias.name, role.name);
+        return equalsIgnoringCase(alias.name, role.name);
       case 'ldap':
-        return role.kind === 'group' || same(alias.name, role.name);
+        return role.kind === 'group' || equalsIgnoringCase(alias.name, role.name);
       case 'jwt':
       case 'oidc': {
         const subject = bound['bound_subject']?.[0];
@@ -173,8 +173,8 @@ function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean 
       }
       case 'kubernetes':
         return (
-          fits(bound['bound_service_account_names'], alias.metadata['service_account_name']) &&
-          fits(bound['bound_service_account_namespaces'], alias.metadata['service_account_namespace'])
+          isValueAllowed(bound['bound_service_account_names'], alias.metadata['service_account_name']) &&
+          isValueAllowed(bound['bound_service_account_namespaces'], alias.metadata['service_account_namespace'])
         );
       default:
         return true;
@@ -182,11 +182,11 @@ function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean 
   });
 }
 
-function same(a: string, b: string): boolean {
+function equalsIgnoringCase(a: string, b: string): boolean {
   return a.toLowerCase() === b.toLowerCase();
 }
 
-function fits(allowed: readonly string[] | undefined, value: string | undefined): boolean {
+function isValueAllowed(allowed: readonly string[] | undefined, value: string | undefined): boolean {
   return allowed === undefined || value === undefined || allowed.includes('*') || allowed.includes(value);
 }
 
@@ -203,7 +203,7 @@ export function listTokensIssuedByTokenRole(
   if (rules === undefined) return [];
   const owner = rules.orphan ? {} : omitUndefined({ entity: maker.entity });
   const identity = rules.orphan ? [] : maker.identity;
-  const others = impersonated(world, rules.aliases, role);
+  const others = listAssumableEntities(world, rules.aliases, role);
   // The server creates an entity, without policies or groups, for an allowed alias that does not exist yet.
   const hasUnusedAlias = rules.aliases.some(
     (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
@@ -224,14 +224,14 @@ function tokenRolePolicies(
   const own = world.namespace(role.namespace);
   const there = buildNamespacedPolicyNames(role.namespace, own?.policies.map(({ name }) => name) ?? []);
   // Without policy lists, the token gets a subset of its creator's policies, as with auth/token/create.
-  if (!hasTokenRolePolicyLists(role)) return maker.namespace === role.namespace ? maker.token : [];
+  if (!tokenRoleDefinesAllowedPolicies(role)) return maker.namespace === role.namespace ? maker.token : [];
   return there.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));
 }
 
 /** Reports whether a token role can issue tokens with this policy, regardless of the creator's policies. */
 export function tokenRoleAllowsPolicy(role: NamespacedRole, name: string): boolean {
   const { token } = role;
-  if (token === undefined || !hasTokenRolePolicyLists(role)) return false;
+  if (token === undefined || !tokenRoleDefinesAllowedPolicies(role)) return false;
   const { allowed, allowedGlobs, disallowed, disallowedGlobs } = token;
   if (disallowed.includes(name) || matchesAny(disallowedGlobs, name)) return false;
   return (
@@ -240,13 +240,13 @@ export function tokenRoleAllowsPolicy(role: NamespacedRole, name: string): boole
 }
 
 /** Reports whether a token role has a list of allowed or disallowed policies. */
-export function hasTokenRolePolicyLists({ token }: NamespacedRole): boolean {
+export function tokenRoleDefinesAllowedPolicies({ token }: NamespacedRole): boolean {
   if (token === undefined) return false;
   return [token.allowed, token.allowedGlobs, token.disallowed, token.disallowedGlobs].some((list) => list.length > 0);
 }
 
 /** Lists the entities that a token from this role can belong to. */
-function impersonated(
+function listAssumableEntities(
   world: ClusterAccessModel,
   aliases: readonly string[],
   role: NamespacedRole,

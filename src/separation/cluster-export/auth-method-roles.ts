@@ -69,7 +69,7 @@ export async function exportAuthMethodRoles(
     if (kind === 'cel') return readCelRoles(reader, namespace, path, from);
     return reader.readAll(namespace, from, async (answer, name) => {
       const id = type === 'approle' ? await reader.read(namespace, `${from}/${name}/role-id`) : undefined;
-      return roleOf(answer, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
+      return parseRole(answer, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
     });
   });
   return (await Promise.all(roles)).flat();
@@ -83,10 +83,10 @@ async function readCelRoles(
 ): Promise<readonly ExportedRole[]> {
   const names = await reader.list(namespace, from);
   for (const name of names) reader.miss(namespace, `${from}/${name}`, 'its policies are computed by a CEL program');
-  return names.map((name) => roleOf({}, { mount, kind: 'cel', name }, ''));
+  return names.map((name) => parseRole({}, { mount, kind: 'cel', name }, ''));
 }
 
-function roleOf(
+function parseRole(
   answer: ResponseData,
   what: Pick<ExportedRole, 'mount' | 'kind' | 'name'>,
   roleId: string,
@@ -99,13 +99,13 @@ function roleOf(
     noDefault: getBooleanField(answer, 'token_no_default_policy'),
     open: answer['bind_secret_id'] === false,
     ...(roleId === '' ? {} : { roleId }),
-    bound: boundOf(answer),
+    bound: parseLoginConstraints(answer),
     groups: what.kind === 'user' ? getStringListField(answer, 'groups') : [],
-    ...(what.kind === 'token' ? { token: tokenRole(answer) } : {}),
+    ...(what.kind === 'token' ? { token: parseTokenRole(answer) } : {}),
   };
 }
 
-function tokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
+function parseTokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
   return {
     allowed: getStringListField(answer, 'allowed_policies'),
     allowedGlobs: getStringListField(answer, 'allowed_policies_glob'),
@@ -116,7 +116,7 @@ function tokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
   };
 }
 
-function boundOf(answer: ResponseData): Record<string, string[]> {
+function parseLoginConstraints(answer: ResponseData): Record<string, string[]> {
   const bound: Record<string, string[]> = {};
   for (const key of BOUND_FIELDS) {
     const values = getStringListField(answer, key);
@@ -206,16 +206,16 @@ export async function readTrustedJwtIssuers(
   if (!['jwt', 'oidc', 'kubernetes'].includes(type)) return undefined;
   const config = await reader.peek(namespace, `auth/${path}config`);
   if (config === undefined) return undefined;
-  return type === 'kubernetes' ? hostOf(config) : issuerOf(config);
+  return type === 'kubernetes' ? identifyKubernetesCluster(config) : identifyJwtIssuer(config);
 }
 
-function issuerOf(config: ResponseData): readonly string[] {
+function identifyJwtIssuer(config: ResponseData): readonly string[] {
   const issuer = getStringField(config, 'oidc_discovery_url') || getStringField(config, 'bound_issuer');
   const keys = getStringListField(config, 'jwt_validation_pubkeys').map((key) => `key:${sha256(key.trim())}`);
   return [...toGlobalIssuerName(issuer), ...keys];
 }
 
-function hostOf(config: ResponseData): readonly string[] {
+function identifyKubernetesCluster(config: ResponseData): readonly string[] {
   const authority = getStringField(config, 'kubernetes_ca_cert').trim();
   return authority === ''
     ? toGlobalIssuerName(getStringField(config, 'kubernetes_host'))

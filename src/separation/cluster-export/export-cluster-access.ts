@@ -53,7 +53,7 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
   const { signal, now = () => new Date() } = options;
   const from = now().toISOString();
   const status = await session.peer.sealStatus(omitUndefined({ signal }));
-  const id = clusterId(session, status);
+  const id = requireClusterId(session, status);
   const reader = new ClusterExportReader(session, options.progress, signal);
   const scope = options.scope === '' ? '' : `${options.scope}/`;
   const places = await findNamespaces(reader, scope);
@@ -89,7 +89,7 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
   };
 }
 
-function clusterId({ peer }: PeerSession, { clusterId: id }: SealStatus): string {
+function requireClusterId({ peer }: PeerSession, { clusterId: id }: SealStatus): string {
   if (id !== undefined) return id;
   throw new QuorateError('server-response', `${peer.name} does not report its cluster id`, {
     hint: 'Unseal the server: it reports its cluster id only while unsealed.',
@@ -137,11 +137,11 @@ async function readNamespace(
   reader: ClusterExportReader,
   { path, id, seal }: NamespaceInfo,
 ): Promise<ExportedNamespace> {
-  const mounts = await reader.each(mountsOf(await reader.read(path, readPath('mounts'))), async (mount) => {
+  const mounts = await reader.each(parseMounts(await reader.read(path, readPath('mounts'))), async (mount) => {
     const signs = mount.type === 'pki' ? await readPkiSigningCas(reader, path, mount) : undefined;
     return signs === undefined ? mount : { ...mount, signs: [...signs] };
   });
-  const auth = await reader.each(mountsOf(await reader.read(path, readPath('auths'))), async (mount) => {
+  const auth = await reader.each(parseMounts(await reader.read(path, readPath('auths'))), async (mount) => {
     const trusts = await readTrustedJwtIssuers(reader, path, mount);
     return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
   });
@@ -171,7 +171,7 @@ async function readNamespace(
   };
 }
 
-function mountsOf(answer: ResponseData | undefined): ExportedMount[] {
+function parseMounts(answer: ResponseData | undefined): ExportedMount[] {
   return Object.entries(answer ?? {}).flatMap(([path, mount]) => {
     if (!path.endsWith('/') || !isRecord(mount)) return [];
     const options = Object.fromEntries(
@@ -234,11 +234,11 @@ function readGroups(reader: ClusterExportReader, namespace: string): Promise<rea
     metadata: getStringMapField(answer, 'metadata'),
     entities: getStringListField(answer, 'member_entity_ids'),
     groups: getStringListField(answer, 'member_group_ids'),
-    ...aliasOf(answer['alias']),
+    ...parseGroupAlias(answer['alias']),
   }));
 }
 
-function aliasOf(alias: unknown): Pick<ExportedGroup, 'alias'> {
+function parseGroupAlias(alias: unknown): Pick<ExportedGroup, 'alias'> {
   if (!isRecord(alias) || getStringField(alias, 'name') === '') return {};
   return { alias: { name: getStringField(alias, 'name'), mountAccessor: getStringField(alias, 'mount_accessor') } };
 }

@@ -2,7 +2,7 @@ import type { ShareAccessKind, ShareSeparationProof, SmallestColludingSet } from
 
 /** Wording about custodians, shared by the text and HTML reports. */
 
-const ROLES: Readonly<Record<ShareAccessKind, string>> = {
+const ACCESS_KIND_LABELS: Readonly<Record<ShareAccessKind, string>> = {
   login: 'read access to',
   seal: 'seal custodian of',
   backup: 'backup custodian of',
@@ -21,5 +21,5 @@ export function describeColludingSetSize({ size, exact }: SmallestColludingSet):
 }
 
 export function describeColludingSetMember({ who, ways }: SmallestColludingSet['people'][number]): string {
-  return `${who}: ${ways.map(({ node, kind }) => `${ROLES[kind]} ${node}`).join(', ')}`;
+  return `${who}: ${ways.map(({ node, kind }) => `${ACCESS_KIND_LABELS[kind]} ${node}`).join(', ')}`;
 }

@@ -56,14 +56,14 @@ export const command = defineCommand({
     const [scope] = scopes;
     const cluster = await context.cluster({ ...choice, ...omitUndefined({ namespace: scope }) });
     const output = resolve(context.cwd, values.output ?? `${cluster.name}.separation.json`);
-    const made = await read(context, cluster);
-    const files = await write(context, made, output, values.key);
-    show(context, made, files);
+    const made = await fetchExport(context, cluster);
+    const files = await writeExportFiles(context, made, output, values.key);
+    printExportSummary(context, made, files);
     return made.unread.length === 0 ? EXIT.done : EXIT.unverified;
   },
 });
 
-async function read(context: CommandContext, cluster: ConnectedCluster): Promise<ClusterPolicyExport> {
+async function fetchExport(context: CommandContext, cluster: ConnectedCluster): Promise<ClusterPolicyExport> {
   const held = context.heldLogin(cluster);
   try {
     const { session } = await context.atLeader(cluster.peers, held.login);
@@ -94,7 +94,7 @@ interface Files {
 }
 
 /** Writes the export and its signature. It signs first, so that a signing failure leaves no unsigned export. */
-async function write(
+async function writeExportFiles(
   context: CommandContext,
   made: ClusterPolicyExport,
   output: string,
@@ -131,7 +131,7 @@ const SINGULAR = {
   tokens: 'token',
 } as const;
 
-function show({ output, cwd }: CommandContext, made: ClusterPolicyExport, files: Files): void {
+function printExportSummary({ output, cwd }: CommandContext, made: ClusterPolicyExport, files: Files): void {
   const { namespaces, tokens, unread } = made;
   const counts: Readonly<Record<keyof typeof SINGULAR, number>> = {
     namespaces: namespaces.length,

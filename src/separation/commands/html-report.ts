@@ -3,7 +3,7 @@ import {
   type HtmlContent,
   renderDefinitionList,
   type Html,
-  markup,
+  safeHtml,
   renderHtmlPage,
   renderHtmlSection,
   renderHtmlTable,
@@ -52,34 +52,34 @@ export function renderSeparationHtml(
   exports: readonly LoadedClusterPolicyExport[],
 ): string {
   const title = `Who can access the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
-  const body = markup`<p class="soft">Proof of separation</p>
+  const body = safeHtml`<p class="soft">Proof of separation</p>
     <h1>${title}</h1>
-    ${verdict(proof)}
+    ${renderVerdict(proof)}
     <p>
       A key is split into shares, which are stored on several clusters. No single identity should be able to read enough to
       reconstruct the key, or to destroy so many that the key is lost.
     </p>
-    ${wallets.map((wallet) => renderHtmlSection(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
-    ${renderHtmlSection('Required changes', listed(groupSimilarBreaches(proof.breaches), breachPart))}
-    ${renderHtmlSection('Items that could not be checked', doubtTable(proof.doubts))}
-    ${renderHtmlSection('Notes', noteTable(proof))}
-    ${renderHtmlSection('Exports used for this proof', exportTable(exports))} `;
+    ${wallets.map((wallet) => renderHtmlSection(`Wallet ${wallet.name}`, safeHtml`${renderWalletTable(wallet, proof)}${renderCustodians(wallet.name, proof)}`))}
+    ${renderHtmlSection('Required changes', renderList(groupSimilarBreaches(proof.breaches), renderBreach))}
+    ${renderHtmlSection('Items that could not be checked', renderGapTable(proof.doubts))}
+    ${renderHtmlSection('Notes', renderNoteTable(proof))}
+    ${renderHtmlSection('Exports used for this proof', renderExports(exports))} `;
   return renderHtmlPage(title, body, REPORT_STYLE);
 }
 
-function verdict({ breaches, doubts }: ShareSeparationProof): Html {
+function renderVerdict({ breaches, doubts }: ShareSeparationProof): Html {
   if (breaches.length > 0) {
-    return markup`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
+    return safeHtml`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
   }
   if (doubts.length > 0) {
-    return markup`<p class="verdict bad">Not proved: some items could not be read or checked.</p> `;
+    return safeHtml`<p class="verdict bad">Not proved: some items could not be read or checked.</p> `;
   }
-  return markup`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
+  return safeHtml`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
 }
 
 const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
 
-function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: ShareSeparationProof): Html {
+function renderWalletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: ShareSeparationProof): Html {
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
     const found = reach.find((one) => one.wallet === name && one.node === node);
@@ -93,60 +93,60 @@ function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: Sh
   ];
   const more = reaching.length - shown.length;
   const clusters = nodes.map((node) => `${node.name} (on ${node.cluster})`);
-  return markup`<p>${threshold} of ${nodes.length} shares reconstruct the key. Access to each share:</p>
+  return safeHtml`<p>${threshold} of ${nodes.length} shares reconstruct the key. Access to each share:</p>
     ${
       shown.length === 0
-        ? markup`<p>No identity can access a share.</p> `
+        ? safeHtml`<p>No identity can access a share.</p> `
         : renderHtmlTable(
             ['Who', ...clusters, 'Result'],
             shown.map((row) => [
               row.who,
               ...nodes.map((node) => cell(row, node.name)),
-              row.breach ? markup`<span class="bad">breach</span>` : 'no breach',
+              row.breach ? safeHtml`<span class="bad">breach</span>` : 'no breach',
             ]),
           )
     }
-    ${more > 0 ? markup`<p>And ${more} more without a breach.</p> ` : undefined}`;
+    ${more > 0 ? safeHtml`<p>And ${more} more without a breach.</p> ` : undefined}`;
 }
 
-function custodyPart(name: string, { custodians, smallestSets }: ShareSeparationProof): Html {
+function renderCustodians(name: string, { custodians, smallestSets }: ShareSeparationProof): Html {
   const rows = custodians
     .filter(({ wallet }) => wallet === name)
     .map((one) => [one.node, describeCustodianQuorum(one), one.names.join(', ')]);
   const smallest = smallestSets
     .filter(({ wallet }) => wallet === name)
     .map(
-      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeColludingSetSize(set)}</p>
-        <ul>${set.people.map((person) => markup`<li>${describeColludingSetMember(person)}</li>`)}</ul> `,
+      (set) => safeHtml`<p>Fewest people who can together reconstruct the key: ${describeColludingSetSize(set)}</p>
+        <ul>${set.people.map((person) => safeHtml`<li>${describeColludingSetMember(person)}</li>`)}</ul> `,
     );
-  return markup`${rows.length === 0 ? undefined : renderHtmlTable(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
+  return safeHtml`${rows.length === 0 ? undefined : renderHtmlTable(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
 }
 
-function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof groupSimilarBreaches>[number]): Html {
-  return markup`<div class="breach">
+function renderBreach({ breach: { what, ways, mend }, others }: ReturnType<typeof groupSimilarBreaches>[number]): Html {
+  return safeHtml`<div class="breach">
     <h3>${what}</h3>
     ${ways.map(
       ({ node, cluster, principal, steps }) =>
-        markup`<p>The share of ${node}, on ${cluster}, as ${principal}:</p>
+        safeHtml`<p>The share of ${node}, on ${cluster}, as ${principal}:</p>
           <ol class="chain">
             ${steps.map(
               ({ text, policy, rule, line }) =>
-                markup`<li>
-                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderHtmlCode(rule)}</span>`}
+                safeHtml`<li>
+                  ${text}${policy === undefined ? undefined : safeHtml`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderHtmlCode(rule)}</span>`}
                 </li> `,
             )}
           </ol> `,
     )}
     <p><strong>Fix:</strong> ${mend}</p>
-    ${others === undefined ? undefined : markup`<p><strong>The same applies to</strong> ${others}</p> `}
+    ${others === undefined ? undefined : safeHtml`<p><strong>The same applies to</strong> ${others}</p> `}
   </div> `;
 }
 
-function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undefined {
-  return items.length === 0 ? undefined : markup`${items.map(render)}`;
+function renderList<T>(items: readonly T[], render: (item: T) => Html): Html | undefined {
+  return items.length === 0 ? undefined : safeHtml`${items.map(render)}`;
 }
 
-function doubtTable(doubts: readonly ShareSeparationCoverageGap[]): Html | undefined {
+function renderGapTable(doubts: readonly ShareSeparationCoverageGap[]): Html | undefined {
   if (doubts.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Problem', 'Fix'],
@@ -154,7 +154,7 @@ function doubtTable(doubts: readonly ShareSeparationCoverageGap[]): Html | undef
   );
 }
 
-const NOTES = {
+const NOTE_LABELS = {
   'root-token': 'root token, with full access to the cluster',
   'sudo': 'has the sudo capability',
   'names-differ': 'different names',
@@ -166,18 +166,18 @@ const NOTES = {
   'server-not-asked': 'policies were evaluated only by quorate, and not cross-checked with a server',
 } as const;
 
-function noteTable({ notes }: ShareSeparationProof): Html | undefined {
+function renderNoteTable({ notes }: ShareSeparationProof): Html | undefined {
   if (notes.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Kind', 'Details'],
-    notes.map(({ cluster, code: kind, what }) => [cluster, NOTES[kind], what]),
+    notes.map(({ cluster, code: kind, what }) => [cluster, NOTE_LABELS[kind], what]),
   );
 }
 
-function exportTable(exports: readonly LoadedClusterPolicyExport[]): Html {
+function renderExports(exports: readonly LoadedClusterPolicyExport[]): Html {
   const parts = exports.map(
     ({ sha256, signedBy, export: { cluster, clusterId, flavour, version, to } }) =>
-      markup`<h3>${cluster}</h3>
+      safeHtml`<h3>${cluster}</h3>
         ${renderDefinitionList([
           ['Exported at', to],
           ['Signed by', signedBy ?? 'unknown (no signature was checked)'],
@@ -186,6 +186,6 @@ function exportTable(exports: readonly LoadedClusterPolicyExport[]): Html {
           ['SHA-256 of the export', renderHtmlCode(sha256)],
         ])} `,
   );
-  return markup`<p>Changes that were made after these exports are not covered.</p>
+  return safeHtml`<p>Changes that were made after these exports are not covered.</p>
     ${parts} `;
 }

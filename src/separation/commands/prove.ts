@@ -107,7 +107,7 @@ export const command = defineCommand({
       ]);
       await writeNewFile(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
     }
-    return report(context, topology, whole, exports, comparison);
+    return printProof(context, topology, whole, exports, comparison);
   },
 });
 
@@ -135,8 +135,8 @@ async function runProof(
   ]);
   const read = exports.map((one) => one.export);
   if (server === 'no') return { proof: simulateBreachFixes(proveShareSeparation(topology, read), topology, read) };
-  const { createCapabilityQueryCollector } = await import('../compare-capabilities-with-server.ts');
-  const questions = createCapabilityQueryCollector(topology);
+  const { collectCrossCheckQueries } = await import('../compare-capabilities-with-server.ts');
+  const questions = collectCrossCheckQueries(topology);
   const options = { onProbe: questions.take };
   const proof = simulateBreachFixes(proveShareSeparation(topology, read, options), topology, read, options);
   const all: readonly CapabilityQuery[] = questions.all();
@@ -194,7 +194,7 @@ function withFindings(
 }
 
 /** Prints the result. A failure is thrown after the table output, and embedded in machine-readable output. */
-async function report(
+async function printProof(
   { output }: CommandContext,
   topology: WalletTopology,
   proof: ShareSeparationProof,
@@ -321,7 +321,7 @@ async function loadTopology({ wallets, clusters, people }: Config, wallet?: stri
       name,
       threshold,
       acceptSharedRoot,
-      nodes: Object.entries(nodes).map(([node, described]) => topologyNode(name, node, described)),
+      nodes: Object.entries(nodes).map(([node, described]) => toNodeShareLocation(name, node, described)),
     })),
     custodians: custodians.flat(),
     people,
@@ -333,7 +333,7 @@ async function loadTopology({ wallets, clusters, people }: Config, wallet?: stri
 
 type DescribedNode = Config['wallets'][string]['nodes'][string];
 
-function topologyNode(
+function toNodeShareLocation(
   wallet: string,
   name: string,
   { cluster, namespace, mount, auth, role, backup }: DescribedNode,

@@ -26,20 +26,20 @@ export function formatSeparationProof(
   paint: TextColours,
 ): string[] {
   return [
-    ...wallets.flatMap((wallet) => [...walletLines(wallet, proof, paint), ...custodyLines(wallet.name, proof)]),
+    ...wallets.flatMap((wallet) => [...formatWallet(wallet, proof, paint), ...formatCustodians(wallet.name, proof)]),
     ...groupSimilarBreaches(proof.breaches).flatMap(({ breach, others }) => [
-      ...breachLines(breach, paint),
+      ...formatBreach(breach, paint),
       ...(others === undefined ? [] : wrapLines(`the same applies to ${others}`, LINE_WIDTH_COLUMNS, '  ')),
       '',
     ]),
-    ...listed(proof.doubts, (doubt) => doubtLines(doubt, paint)),
+    ...formatTruncatedList(proof.doubts, (doubt) => formatGap(doubt, paint)),
     ...(proof.doubts.length === 0 ? [] : ['']),
-    ...noteLines(proof),
-    verdict(proof, paint),
+    ...formatNotes(proof),
+    formatVerdict(proof, paint),
   ];
 }
 
-function walletLines(
+function formatWallet(
   { name, threshold, nodes }: WalletShareLayout,
   { rows, breaches }: ShareSeparationProof,
   paint: TextColours,
@@ -52,7 +52,7 @@ function walletLines(
     ...reaching.filter(({ who }) => !guilty.has(who)).slice(0, MAX_LISTED_ITEMS),
   ];
   if (shown.length === 0) return [...lines, 'no identity can access a share', ''];
-  for (const some of columns(
+  for (const some of groupNodeColumns(
     nodes.map((node) => node.name),
     shown,
     name,
@@ -60,7 +60,7 @@ function walletLines(
     const head = ['', ...some];
     const table = shown.map((row) => [
       truncateName(row.who),
-      ...some.map((node) => cell(row, name, node)),
+      ...some.map((node) => formatAccessCell(row, name, node)),
       guilty.has(row.who) ? paint.bad('BREACH') : '',
     ]);
     lines.push(...formatTable(table, head), '');
@@ -69,7 +69,7 @@ function walletLines(
   return more > 0 ? [...lines, `and ${more} more identities that do not breach the separation`, ''] : lines;
 }
 
-function custodyLines(name: string, { custodians, smallestSets }: ShareSeparationProof): string[] {
+function formatCustodians(name: string, { custodians, smallestSets }: ShareSeparationProof): string[] {
   const quorums = custodians
     .filter(({ wallet }) => wallet === name)
     .flatMap((one) =>
@@ -92,12 +92,12 @@ function custodyLines(name: string, { custodians, smallestSets }: ShareSeparatio
 }
 
 /** Splits the nodes into groups whose columns fit next to the names. */
-function columns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wallet: string): string[][] {
+function groupNodeColumns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wallet: string): string[][] {
   const first = Math.max(...rows.map(({ who }) => truncateName(who).length));
   const groups: string[][] = [];
   let used = LINE_WIDTH_COLUMNS + 1;
   for (const node of nodes) {
-    const width = Math.max(node.length, ...rows.map((row) => cell(row, wallet, node).length)) + 3;
+    const width = Math.max(node.length, ...rows.map((row) => formatAccessCell(row, wallet, node).length)) + 3;
     if (used + width > LINE_WIDTH_COLUMNS) {
       groups.push([]);
       used = first + 9;
@@ -109,7 +109,7 @@ function columns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wal
 }
 
 /** Formats a table cell: `read` for direct access, `via read write` for access in several steps. */
-function cell({ reach }: AccessMatrixRow, wallet: string, node: string): string {
+function formatAccessCell({ reach }: AccessMatrixRow, wallet: string, node: string): string {
   const found = reach.find((one) => one.wallet === wallet && one.node === node);
   if (found === undefined) return '-';
   const words = found.powers.map((power) => (power === 'overwrite' ? 'write' : power));
@@ -117,7 +117,7 @@ function cell({ reach }: AccessMatrixRow, wallet: string, node: string): string 
   return found.direct ? all : `via ${all}`;
 }
 
-function breachLines({ code, what, ways, mend }: ShareSeparationBreach, paint: TextColours): string[] {
+function formatBreach({ code, what, ways, mend }: ShareSeparationBreach, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.bad('BREACH')}  `, `${what} (${code})`),
     ...ways.flatMap(({ cluster, node, principal, steps }) => [
@@ -131,14 +131,14 @@ function breachLines({ code, what, ways, mend }: ShareSeparationBreach, paint: T
   ];
 }
 
-function doubtLines({ code, what, mend }: ShareSeparationCoverageGap, paint: TextColours): string[] {
+function formatGap({ code, what, mend }: ShareSeparationCoverageGap, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
   ];
 }
 
-function noteLines({ notes }: ShareSeparationProof): string[] {
+function formatNotes({ notes }: ShareSeparationProof): string[] {
   const titles = {
     'root-token': 'root tokens',
     'sudo': 'sudo',
@@ -150,18 +150,18 @@ function noteLines({ notes }: ShareSeparationProof): string[] {
     'signature-unchecked': 'note',
     'server-not-asked': 'note',
   } as const;
-  const lines = listed(notes, ({ code, cluster, what }) =>
+  const lines = formatTruncatedList(notes, ({ code, cluster, what }) =>
     wrapWithHangingIndent(`${titles[code]}  `, `${cluster === undefined ? '' : `${cluster}: `}${what}`),
   );
   return lines.length === 0 ? [] : [...lines, ''];
 }
 
-function listed<T>(items: readonly T[], render: (item: T) => string[]): string[] {
+function formatTruncatedList<T>(items: readonly T[], render: (item: T) => string[]): string[] {
   const more = items.length - MAX_LISTED_ITEMS;
   return [...items.slice(0, MAX_LISTED_ITEMS).flatMap(render), ...(more > 0 ? [`and ${more} more`] : [])];
 }
 
-function verdict({ breaches, doubts, principals }: ShareSeparationProof, paint: TextColours): string {
+function formatVerdict({ breaches, doubts, principals }: ShareSeparationProof, paint: TextColours): string {
   const looked = `${formatCount(principals, 'principal', 'principals')} checked`;
   if (breaches.length > 0)
     return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${looked}`;

@@ -4,14 +4,14 @@ import type {
   ShareSeparationProof,
   SmallestColludingSet,
 } from '../access-analysis/findings.ts';
-import type { PrincipalOwner } from '../access-analysis/group-principals-by-person.ts';
+import type { PersonWithPrincipals } from '../access-analysis/group-principals-by-person.ts';
 import type { IdentityProfile } from '../access-analysis/identity-matching.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
 import type { WalletTopology, WalletShareLayout } from '../key-share-locations.ts';
 import { CustodianIdentityResolver } from './identities.ts';
 import { findCustodianOverlaps } from './overlapping-custodians.ts';
 import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
-import { type ShareAccessQuorum, findSmallestColludingSet } from './smallest-colluding-set.ts';
+import { type ShareReaders, findSmallestColludingSet } from './smallest-colluding-set.ts';
 
 /**
  * Checks the seal and backup custodians of all wallets against each other, and against the principals that can read
@@ -21,7 +21,7 @@ import { type ShareAccessQuorum, findSmallestColludingSet } from './smallest-col
 export function checkCustodianSeparation(
   topology: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-  persons: readonly PrincipalOwner[],
+  persons: readonly PersonWithPrincipals[],
   known: readonly IdentityProfile[],
 ): Pick<ShareSeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
   const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
@@ -53,7 +53,7 @@ export function checkCustodianSeparation(
 function toAccess(
   { node, kind, threshold, holders }: CustodianQuorum,
   identities: CustodianIdentityResolver,
-): ShareAccessQuorum {
+): ShareReaders {
   const members = holders.map((holder) => ({ id: identities.identifyHolder(holder), name: holder.name }));
   return { node, kind, threshold, members };
 }
@@ -63,9 +63,9 @@ function toAccess(
  */
 function listReaders(
   wallet: WalletShareLayout,
-  persons: readonly PrincipalOwner[],
+  persons: readonly PersonWithPrincipals[],
   identities: CustodianIdentityResolver,
-): readonly ShareAccessQuorum[] {
+): readonly ShareReaders[] {
   const people = persons.flatMap(({ name, parts }, index) => {
     const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
     if (whom === undefined) return [];
@@ -87,8 +87,8 @@ function listReaders(
  */
 function noteCustodianLogins(
   wallet: string,
-  custody: readonly ShareAccessQuorum[],
-  readers: readonly ShareAccessQuorum[],
+  custody: readonly ShareReaders[],
+  readers: readonly ShareReaders[],
 ): readonly ShareSeparationReportNote[] {
   return custody.flatMap(({ node, kind, members }) =>
     readers

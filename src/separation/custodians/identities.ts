@@ -3,7 +3,7 @@ import { groupNamesOfSamePerson } from '../access-analysis/group-principals-by-p
 import {
   type NamesGroupedByPerson,
   type IdentityProfile,
-  buildPersonIdentityProfile,
+  identifyPerson,
 } from '../access-analysis/identity-matching.ts';
 import type { ConfiguredCustodianIdentity, WalletTopology } from '../key-share-locations.ts';
 
@@ -19,7 +19,7 @@ export class CustodianIdentityResolver {
     const holders = [...custodians, ...backups].flatMap((one) => one.holders);
     this.#names = groupNamesOfSamePerson([
       ...logins,
-      ...people.map((names) => buildPersonIdentityProfile(names.flatMap(listSpellings))),
+      ...people.map((names) => identifyPerson(names.flatMap(listSpellings))),
       ...holders.map(describeCustodian),
     ]);
   }
@@ -37,7 +37,7 @@ export class CustodianIdentityResolver {
 }
 
 function describeCustodian({ name, keys }: ConfiguredCustodianIdentity): IdentityProfile {
-  const whom = buildPersonIdentityProfile(listSpellings(name));
+  const whom = identifyPerson(listSpellings(name));
   return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
 }
 

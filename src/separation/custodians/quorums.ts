@@ -23,7 +23,7 @@ export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'clu
 }
 
 /** Returns the name of the innermost seal that protects a node's KV store. */
-export function findSealProtectingNodeShare(
+export function findSealForNode(
   { cluster, namespace }: NodeShareLocation,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
 ): string {
@@ -41,7 +41,7 @@ export function listCustodianQuorums(
 ): readonly CustodianQuorum[] {
   return nodes.flatMap((described): readonly CustodianQuorum[] => {
     const { name: node, backup } = described;
-    const source = findSealProtectingNodeShare(described, worlds);
+    const source = findSealForNode(described, worlds);
     const seal = custodians.find((one) => formatSealName(one) === source);
     return [
       ...(seal === undefined

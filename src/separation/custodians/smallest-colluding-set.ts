@@ -1,7 +1,7 @@
 import type { ShareAccessKind, SmallestColludingSet } from '../access-analysis/findings.ts';
 
 /** One way to read a node's share: `threshold` of the members acting together. Access by login has a threshold of 1. */
-export interface ShareAccessQuorum {
+export interface ShareReaders {
   readonly node: string;
   readonly kind: ShareAccessKind;
   readonly threshold: number;
@@ -13,7 +13,7 @@ export interface ShareAccessQuorum {
 const MAX_COMBINATIONS = 20_000;
 
 interface Choice {
-  readonly access: ShareAccessQuorum;
+  readonly access: ShareReaders;
   readonly ids: readonly string[];
 }
 
@@ -24,7 +24,7 @@ interface Choice {
 export function findSmallestColludingSet(
   wallet: string,
   threshold: number,
-  accesses: readonly ShareAccessQuorum[],
+  accesses: readonly ShareReaders[],
 ): SmallestColludingSet | undefined {
   const entries = accesses.flatMap((access, index) => access.members.map((member) => ({ ...member, access, index })));
   const byPerson = Map.groupBy(entries, ({ id }) => id);
@@ -72,7 +72,7 @@ function* combine([first, ...rest]: readonly (readonly string[])[]): Generator<r
  * possible.
  */
 function createChooser(
-  access: ShareAccessQuorum,
+  access: ShareReaders,
   sharedIds: ReadonlySet<string>,
 ): (present: ReadonlySet<string>) => Choice | undefined {
   const weighted = [...Map.groupBy(access.members, ({ id }) => id)]

@@ -1,7 +1,7 @@
 import type { ShareSeparationCoverageGap } from '../access-analysis/findings.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
 import type { WalletTopology } from '../key-share-locations.ts';
-import { findSealProtectingNodeShare, formatSealName } from './quorums.ts';
+import { findSealForNode, formatSealName } from './quorums.ts';
 
 /** Reports the seals without a roster, and the rosters that do not match their seal. */
 export function findUnverifiedRosters(
@@ -11,7 +11,7 @@ export function findUnverifiedRosters(
   const doubts: ShareSeparationCoverageGap[] = [];
   const known = new Set(custodians.map(formatSealName));
   for (const seal of new Set(
-    wallets.flatMap(({ nodes }) => nodes.map((node) => findSealProtectingNodeShare(node, worlds))),
+    wallets.flatMap(({ nodes }) => nodes.map((node) => findSealForNode(node, worlds))),
   )) {
     if (known.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;

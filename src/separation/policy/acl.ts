@@ -53,7 +53,7 @@ export class Acl {
       const path = rule.namespace + rule.path;
       if (hasSegmentWildcard(path)) {
         const known = segments.get(path);
-        if (known === undefined) segments.set(path, segmentRule(path, toPermissions(rule)));
+        if (known === undefined) segments.set(path, createSegmentRule(path, toPermissions(rule)));
         else known.permissions = mergePermissions(known.permissions, rule);
         continue;
       }
@@ -89,7 +89,7 @@ export class Acl {
     const parts = path.split('/');
     let best: Candidate | undefined = prefix;
     for (const rule of this.#segments) {
-      if (matchesSegmentRule(rule, parts) && (best === undefined || compare(rule, best) > 0)) best = rule;
+      if (matchesSegmentRule(rule, parts) && (best === undefined || comparePrecedence(rule, best) > 0)) best = rule;
     }
     return best?.permissions;
   }
@@ -134,7 +134,7 @@ export function hasSegmentWildcard(path: string): boolean {
   return path === '+' || path.startsWith('+/') || path.includes('/+');
 }
 
-function segmentRule(path: string, permissions: Permissions): SegmentRule {
+function createSegmentRule(path: string, permissions: Permissions): SegmentRule {
   const isPrefix = path.endsWith('*');
   const text = isPrefix ? path.slice(0, -1) : path;
   const parts = text.split('/');
@@ -163,7 +163,7 @@ export function matchesSegmentRule(
 }
 
 /** Compares the precedence of two rules. The result is positive if `a` wins. */
-function compare(a: Candidate, b: Candidate): number {
+function comparePrecedence(a: Candidate, b: Candidate): number {
   if (a.first !== b.first) return a.first - b.first;
   if (a.isPrefix !== b.isPrefix) return a.isPrefix ? -1 : 1;
   if (a.wildcards !== b.wildcards) return b.wildcards - a.wildcards;
@@ -187,14 +187,14 @@ function mergePermissions(known: Permissions, rule: NamespacedPolicyRule): Permi
   return {
     bits: known.bits | rule.bits,
     rules: [...known.rules, rule],
-    allowed: mergedParameters(known.allowed, rule.allowed),
-    denied: mergedParameters(known.denied, rule.denied),
+    allowed: mergeParameters(known.allowed, rule.allowed),
+    denied: mergeParameters(known.denied, rule.denied),
     required: [...new Set([...known.required, ...(rule.required ?? [])])],
   };
 }
 
 /** Merges two sets of parameter constraints. A parameter matches any value if it does in either set. */
-function mergedParameters(
+function mergeParameters(
   known: ParameterConstraints | undefined,
   more: ParameterConstraints | undefined,
 ): ParameterConstraints | undefined {

@@ -71,41 +71,41 @@ export function parseAclPolicy(text: string, name: string): readonly ParsedPolic
   for (const entry of parseHcl(text, name).entries) {
     const [key = '', ...labels] = entry.keys;
     if (key === 'name') continue;
-    if (key !== 'path') throw invalid(name, `${key} is not allowed in a policy`, entry.line);
-    rules.push(...rulesBelow(name, labels, entry.value, entry.line));
+    if (key !== 'path') throw invalidPolicyError(name, `${key} is not allowed in a policy`, entry.line);
+    rules.push(...parsePathRules(name, labels, entry.value, entry.line));
   }
   return rules;
 }
 
 /** Parses `path "x" { ... }`, and the equivalent JSON maps and lists. */
-function rulesBelow(
+function parsePathRules(
   name: string,
   labels: readonly string[],
   value: HclValue,
   line: number | undefined,
 ): readonly ParsedPolicyRule[] {
-  if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => rulesBelow(name, labels, one, line));
+  if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => parsePathRules(name, labels, one, line));
   if (!isHclObject(value) || labels.length > 1)
-    throw invalid(name, 'a path rule needs exactly one path and a block', line);
+    throw invalidPolicyError(name, 'a path rule needs exactly one path and a block', line);
   const [path] = labels;
   if (path !== undefined) return [readRule(name, path, value, line)];
-  return value.entries.flatMap((entry) => rulesBelow(name, entry.keys, entry.value, entry.line ?? line));
+  return value.entries.flatMap((entry) => parsePathRules(name, entry.keys, entry.value, entry.line ?? line));
 }
 
 function readRule(name: string, path: string, body: HclObject, line: number | undefined): ParsedPolicyRule {
   const unknown = body.entries.find(({ keys }) => !RULE_KEYS.has(keys[0] ?? ''));
-  if (unknown !== undefined) throw invalid(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
-  if (path.includes('+*')) throw invalid(name, '+* is not allowed in a path', line);
+  if (unknown !== undefined) throw invalidPolicyError(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
+  if (path.includes('+*')) throw invalidPolicyError(name, '+* is not allowed in a path', line);
   const words = [
     ...body.entries
       .filter(({ keys }) => keys[0] === 'policy')
       .flatMap(({ value }) => expandLegacyPolicy(name, value, line)),
-    ...body.entries.filter(({ keys }) => keys[0] === 'capabilities').flatMap((entry) => texts(name, entry)),
+    ...body.entries.filter(({ keys }) => keys[0] === 'capabilities').flatMap((entry) => parseStringList(name, entry)),
   ];
   let bits = 0;
   for (const word of words) {
     const bit = Object.hasOwn(CAPABILITY_BITS, word) ? CAPABILITY_BITS[word as Capability] : undefined;
-    if (bit === undefined) throw invalid(name, 'unknown capability', line);
+    if (bit === undefined) throw invalidPolicyError(name, 'unknown capability', line);
     if (bit === CAPABILITY_BITS.deny) {
       bits = bit;
       break;
@@ -115,11 +115,11 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
   const denies = bits === CAPABILITY_BITS.deny;
   const [allowed, denied] = denies
     ? []
-    : ['allowed_parameters', 'denied_parameters'].map((key) => maps(name, body, key));
+    : ['allowed_parameters', 'denied_parameters'].map((key) => parseParameterConstraints(name, body, key));
   const required = denies
     ? []
-    : body.entries.filter(({ keys }) => keys[0] === 'required_parameters').flatMap((entry) => texts(name, entry));
-  const expires = expiration(name, body);
+    : body.entries.filter(({ keys }) => keys[0] === 'required_parameters').flatMap((entry) => parseStringList(name, entry));
+  const expires = parseExpiration(name, body);
   return {
     path: path.startsWith('/') ? path.slice(1) : path,
     bits,
@@ -134,20 +134,20 @@ function expandLegacyPolicy(name: string, value: HclValue, line: number | undefi
     typeof value === 'string' && Object.hasOwn(LEGACY_POLICY_CAPABILITIES, value)
       ? LEGACY_POLICY_CAPABILITIES[value]
       : undefined;
-  if (words === undefined) throw invalid(name, 'policy must be deny, read, write or sudo', line);
+  if (words === undefined) throw invalidPolicyError(name, 'policy must be deny, read, write or sudo', line);
   return words;
 }
 
-function texts(name: string, { value, line }: HclEntry): readonly string[] {
+function parseStringList(name: string, { value, line }: HclEntry): readonly string[] {
   const list = Array.isArray(value) ? (value as readonly HclValue[]) : [value];
   return list.map((one) => {
-    if (typeof one !== 'string') throw invalid(name, 'expected a list of strings', line);
+    if (typeof one !== 'string') throw invalidPolicyError(name, 'expected a list of strings', line);
     return one;
   });
 }
 
 /** Parses `allowed_parameters = { "name" = ["a", "b"], "*" = [] }`, or the same as a block. */
-function maps(name: string, body: HclObject, key: string): ParameterConstraints | undefined {
+function parseParameterConstraints(name: string, body: HclObject, key: string): ParameterConstraints | undefined {
   const found = new Map<string, readonly unknown[]>();
   let given = false;
   const take = (value: HclValue, line: number | undefined): void => {
@@ -156,13 +156,13 @@ function maps(name: string, body: HclObject, key: string): ParameterConstraints 
     } else if (isHclObject(value)) {
       for (const entry of value.entries) {
         const [parameter = '', ...more] = entry.keys;
-        if (more.length > 0) throw invalid(name, 'a parameter constraint needs a list of values', entry.line ?? line);
+        if (more.length > 0) throw invalidPolicyError(name, 'a parameter constraint needs a list of values', entry.line ?? line);
         found.set(
           parameter.toLowerCase(),
           Array.isArray(entry.value) ? (entry.value as readonly HclValue[]) : [entry.value],
         );
       }
-    } else throw invalid(name, `${key} must be a map`, line);
+    } else throw invalidPolicyError(name, `${key} must be a map`, line);
   };
   for (const entry of body.entries) {
     if (entry.keys[0] !== key) continue;
@@ -172,16 +172,16 @@ function maps(name: string, body: HclObject, key: string): ParameterConstraints 
   return given && found.size > 0 ? found : undefined;
 }
 
-function expiration(name: string, body: HclObject): number | undefined {
+function parseExpiration(name: string, body: HclObject): number | undefined {
   const entry = body.entries.find(({ keys }) => keys[0] === 'expiration');
   if (entry === undefined || entry.value === '') return undefined;
   const { value } = entry;
   const time = typeof value === 'number' ? value * 1000 : typeof value === 'string' ? Date.parse(value) : NaN;
-  if (Number.isNaN(time)) throw invalid(name, 'expiration must be a time such as 2027-01-12T10:00:00Z', entry.line);
+  if (Number.isNaN(time)) throw invalidPolicyError(name, 'expiration must be a time such as 2027-01-12T10:00:00Z', entry.line);
   return time;
 }
 
-function invalid(name: string, message: string, line: number | undefined): QuorateError {
+function invalidPolicyError(name: string, message: string, line: number | undefined): QuorateError {
   const at = line === undefined ? '' : `:${line}`;
   return new QuorateError('document-invalid', `${name}${at}: ${message}`, {
     faults: [{ message, ...omitUndefined({ line }) }],

@@ -60,14 +60,14 @@ export function renderRuleTemplate(
     if ((!allow.slashes && value.includes('/')) || (!allow.wildcards && /[*+]/.test(value))) return undefined;
     path += value + rest;
   }
-  return withAnything({ ...rule, path: path.startsWith('/') ? path.slice(1) : path }, allow);
+  return expandUnknownValues({ ...rule, path: path.startsWith('/') ? path.slice(1) : path }, allow);
 }
 
 /**
  * Replaces unknown values with wildcards: one segment, or a prefix match if slashes are allowed or the value is part of
  * a segment. A `deny` rule is dropped, because a holder who can have any value can evade it.
  */
-function withAnything(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions): NamespacedPolicyRule | undefined {
+function expandUnknownValues(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions): NamespacedPolicyRule | undefined {
   const at = rule.path.indexOf(ANY_VALUE_MARKER);
   if (at < 0) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
@@ -91,7 +91,7 @@ const ENTITY_SEGMENT_PATTERN = new RegExp(`(?<=^|/)${ENTITY_VALUE_PATTERN.source
  * Renders a rule for a holder who can choose their entity's name and metadata: these become `+`, or a prefix match if
  * they are part of a segment. Returns undefined for such a `deny` rule, which the holder can evade.
  */
-export function renderTemplatedRuleForSelfEditingEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
+export function renderRuleForAnyEntityValues(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
   if (!ENTITY_VALUE_PATTERN.test(rule.path)) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
   const path = rule.path.replace(ENTITY_SEGMENT_PATTERN, '+');
@@ -104,52 +104,52 @@ function resolveSelector(
   namespace: string,
 ): string | undefined {
   if (entity === undefined) return undefined;
-  const own = after(selector, 'identity.entity.');
+  const own = stripPrefix(selector, 'identity.entity.');
   if (own !== undefined) return resolveEntitySelector(own, entity);
-  const group = after(selector, 'identity.groups.');
+  const group = stripPrefix(selector, 'identity.groups.');
   return group === undefined ? undefined : resolveGroupSelector(group, entity, namespace);
 }
 
 function resolveEntitySelector(selector: string, entity: PolicyTemplateEntity): string | undefined {
   if (selector === 'id') return entity.id;
   if (selector === 'name') return entity.name;
-  const key = after(selector, 'metadata.');
-  if (key !== undefined) return own(entity.metadata, key);
-  const [accessor = '', what = ''] = cut(after(selector, 'aliases.') ?? '');
+  const key = stripPrefix(selector, 'metadata.');
+  if (key !== undefined) return getOwnValue(entity.metadata, key);
+  const [accessor = '', what = ''] = splitAtFirstDot(stripPrefix(selector, 'aliases.') ?? '');
   const alias = entity.aliases.find(({ mountAccessor }) => mountAccessor === accessor);
   if (alias === undefined) return undefined;
   if (what === 'id') return alias.id;
   if (what === 'name') return alias.anyName === true ? ANY_VALUE_MARKER : alias.name;
-  const custom = after(what, 'custom_metadata.');
-  if (custom !== undefined) return own(alias.customMetadata, custom);
-  const metadata = after(what, 'metadata.');
+  const custom = stripPrefix(what, 'custom_metadata.');
+  if (custom !== undefined) return getOwnValue(alias.customMetadata, custom);
+  const metadata = stripPrefix(what, 'metadata.');
   if (metadata === undefined) return undefined;
-  return own(alias.metadata, metadata) ?? (alias.anyMetadata === true ? ANY_VALUE_MARKER : undefined);
+  return getOwnValue(alias.metadata, metadata) ?? (alias.anyMetadata === true ? ANY_VALUE_MARKER : undefined);
 }
 
 function resolveGroupSelector(selector: string, entity: PolicyTemplateEntity, namespace: string): string | undefined {
-  const [by = '', rest = ''] = cut(selector);
-  const [which = '', what = ''] = cut(rest);
+  const [by = '', rest = ''] = splitAtFirstDot(selector);
+  const [which = '', what = ''] = splitAtFirstDot(rest);
   const group = entity.groups.find((one) =>
     by === 'ids' ? one.id === which : by === 'names' && one.name === which && one.namespace === namespace,
   );
   if (group === undefined) return undefined;
   if (what === 'id') return group.id;
   if (what === 'name') return group.name;
-  const key = after(what, 'metadata.');
-  return key === undefined ? undefined : own(group.metadata, key);
+  const key = stripPrefix(what, 'metadata.');
+  return key === undefined ? undefined : getOwnValue(group.metadata, key);
 }
 
-function own(record: Readonly<Record<string, string>>, key: string): string | undefined {
+function getOwnValue(record: Readonly<Record<string, string>>, key: string): string | undefined {
   return Object.hasOwn(record, key) ? record[key] : undefined;
 }
 
-function after(text: string, start: string): string | undefined {
+function stripPrefix(text: string, start: string): string | undefined {
   return text.startsWith(start) ? text.slice(start.length) : undefined;
 }
 
 /** Splits `text` at the first dot. */
-function cut(text: string): readonly [string, string] | readonly [] {
+function splitAtFirstDot(text: string): readonly [string, string] | readonly [] {
   const at = text.indexOf('.');
   return at < 0 ? [] : [text.slice(0, at), text.slice(at + 1)];
 }

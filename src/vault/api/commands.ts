@@ -2,9 +2,9 @@ import nodeVault from 'node-vault';
 import nodeVaultCommands from 'node-vault/src/commands.js';
 import { QuorateError } from '../../core/errors.ts';
 import type { HttpMethod } from '../cluster/peer.ts';
-import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from './endpoints.ts';
+import { CUSTOM_ENDPOINTS, NODE_VAULT_ENDPOINTS } from './endpoints.ts';
 
-type Endpoints = typeof NODE_VAULT_ENDPOINTS & typeof ADDED_ENDPOINTS;
+type Endpoints = typeof NODE_VAULT_ENDPOINTS & typeof CUSTOM_ENDPOINTS;
 
 /** The name of an endpoint that has one of the methods `M`. */
 export type EndpointName<M extends HttpMethod = HttpMethod> = {
@@ -80,7 +80,7 @@ function runCommand(name: EndpointName, parameters: PathParameters): ApiCall {
 /** Omits node-vault's `schema` and `tokenSource`: with them, it would drop unknown fields and keep tokens. */
 function findCommand(name: EndpointName): { readonly method: string; readonly path: string } {
   if (!isNodeVaultEndpoint(name)) {
-    const [method, path] = ADDED_ENDPOINTS[name];
+    const [method, path] = CUSTOM_ENDPOINTS[name];
     return { method, path };
   }
   const command = nodeVaultCommands[name];

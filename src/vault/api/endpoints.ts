@@ -50,7 +50,7 @@ export const NODE_VAULT_ENDPOINTS = {
 } as const satisfies Table;
 
 /** The commands that quorate adds to node-vault. */
-export const ADDED_ENDPOINTS = {
+export const CUSTOM_ENDPOINTS = {
   // node-vault has these with PUT; quorate sends POST.
   initialiseServer: ['POST', '/sys/init'],
   sealServer: ['POST', '/sys/seal'],

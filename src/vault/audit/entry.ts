@@ -60,15 +60,15 @@ export function isAuditEntry(entry: unknown): entry is AuditEntry {
     isRecord(request) &&
     typeof request['operation'] === 'string' &&
     typeof request['path'] === 'string' &&
-    areTexts(request, ['id', 'remote_address', 'client_token_accessor', 'mount_type', 'mount_point']) &&
+    areOptionalStrings(request, ['id', 'remote_address', 'client_token_accessor', 'mount_type', 'mount_point']) &&
     isOptional(request['data']) &&
     isOptional(request['namespace']) &&
-    (request['namespace'] == null || areTexts(request['namespace'], ['path'])) &&
+    (request['namespace'] == null || areOptionalStrings(request['namespace'], ['path'])) &&
     isOptional(response) &&
     (response == null || (isOptional(response['data']) && isAuth(response['auth']))) &&
     isAuth(auth) &&
     (error === undefined || typeof error === 'string') &&
-    (operationStart === undefined || isListOfTexts(operationStart))
+    (operationStart === undefined || isStringArray(operationStart))
   );
 }
 
@@ -79,14 +79,14 @@ const isOptional = (value: unknown): value is Fields | null | undefined => value
 const isAuth = (auth: unknown): boolean =>
   auth == null ||
   (isRecord(auth) &&
-    areTexts(auth, ['accessor', 'display_name', 'entity_id']) &&
+    areOptionalStrings(auth, ['accessor', 'display_name', 'entity_id']) &&
     isOptional(auth['metadata']) &&
-    (auth['policies'] == null || isListOfTexts(auth['policies'])));
+    (auth['policies'] == null || isStringArray(auth['policies'])));
 
-const areTexts = (fields: Fields, names: readonly string[]): boolean =>
+const areOptionalStrings = (fields: Fields, names: readonly string[]): boolean =>
   names.every((name) => fields[name] === undefined || typeof fields[name] === 'string');
 
-const isListOfTexts = (value: unknown): boolean =>
+const isStringArray = (value: unknown): boolean =>
   Array.isArray(value) && value.every((one) => typeof one === 'string');
 
 /**

@@ -27,7 +27,7 @@ export async function fetchGithubOidcToken(env: Environment, audience: string, s
       hint: 'Add "permissions: id-token: write" to the job. Jobs for pull requests from forks never get an OIDC token.',
     });
   }
-  const url = serviceAddress(address);
+  const url = parseTokenServiceUrl(address);
   url.searchParams.set('audience', audience);
   let longest = FIRST_RETRY_DELAY_MS;
   for (let tries = 1; ; tries += 1) {
@@ -35,19 +35,19 @@ export async function fetchGithubOidcToken(env: Environment, audience: string, s
     try {
       if (status === 200) return parseTokenResponse(body);
       const passing = status === 0 || status === 429 || status >= 500;
-      if (!passing || tries === MAX_ATTEMPTS) throw refusal(status);
+      if (!passing || tries === MAX_ATTEMPTS) throw toOidcError(status);
     } finally {
       body.fill(0);
     }
     await pause(longest * (0.5 + Math.random() / 2), undefined, { signal }).catch(() => {
-      throw cancelled();
+      throw createCancelledError();
     });
     longest *= 2;
   }
 }
 
 /** Parses the token service's URL, which must use HTTPS or a loopback address. */
-function serviceAddress(text: string): URL {
+function parseTokenServiceUrl(text: string): URL {
   const url = URL.parse(text);
   const near = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
   if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && near))) return url;
@@ -65,7 +65,7 @@ function requestOidcToken(
   return new Promise((resolve, reject) => {
     const stop = (): void => {
       outgoing.destroy();
-      reject(cancelled());
+      reject(createCancelledError());
     };
     const settle = (status: number, chunks: readonly Uint8Array[] = []): void => {
       signal?.removeEventListener('abort', stop);
@@ -124,7 +124,7 @@ function parseTokenResponse(body: Uint8Array): Secret {
   });
 }
 
-function refusal(status: number): QuorateError {
+function toOidcError(status: number): QuorateError {
   if (status === 0) {
     return new QuorateError('server-unreachable', "GitHub's OIDC token service is unreachable", {
       hint: 'Check that this runner can reach the host in ACTIONS_ID_TOKEN_REQUEST_URL without a proxy.',
@@ -135,6 +135,6 @@ function refusal(status: number): QuorateError {
   });
 }
 
-function cancelled(): QuorateError {
+function createCancelledError(): QuorateError {
   return new QuorateError('cancelled', "cancelled while requesting the job's OIDC token");
 }

@@ -36,10 +36,10 @@ export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
 }
 
 /** Allows short values such as repository names, branches and URLs, and no terminal control characters. */
-const PLAIN = /^[\w./:@+ -]{1,120}$/;
+const PRINTABLE_CLAIM = /^[\w./:@+ -]{1,120}$/;
 
 function formatClaim(value: unknown): string | undefined {
   const one: unknown = Array.isArray(value) && value.length === 1 ? value[0] : value;
   if (typeof one === 'boolean' || typeof one === 'number') return String(one);
-  return typeof one === 'string' && PLAIN.test(one) ? one : undefined;
+  return typeof one === 'string' && PRINTABLE_CLAIM.test(one) ? one : undefined;
 }

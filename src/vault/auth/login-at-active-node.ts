@@ -23,7 +23,7 @@ export async function loginAtActiveNode(
   const started = Date.now();
   for (;;) {
     const faults: QuorateError[] = [];
-    for (const peer of await leaderFirst(peers, signal)) {
+    for (const peer of await sortLeaderFirst(peers, signal)) {
       try {
         const login = await logInAt(peer);
         return { ...login, session: openClusterSession(login.session, peers) };
@@ -44,7 +44,7 @@ export async function loginAtActiveNode(
   }
 }
 
-async function leaderFirst(peers: readonly Peer[], signal: AbortSignal): Promise<readonly Peer[]> {
+async function sortLeaderFirst(peers: readonly Peer[], signal: AbortSignal): Promise<readonly Peer[]> {
   const { leader } = peers.length > 1 ? await findLeader(peers, signal) : {};
   return leader === undefined ? peers : [leader, ...peers.filter((one) => one !== leader)];
 }

@@ -84,11 +84,11 @@ async function findExistingToken(
   const given = readVaultVariable(env, 'TOKEN');
   if (given !== undefined) return Secret.fromText(given);
   const helper = await findTokenHelper(env, home);
-  const found = helper === undefined ? await fromTokenFile(env, home) : await runTokenHelper(helper, env, signal);
+  const found = helper === undefined ? await readDefaultTokenFile(env, home) : await runTokenHelper(helper, env, signal);
   return found !== undefined && found.length > 0 ? found : undefined;
 }
 
-async function fromTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
+async function readDefaultTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
   const named = readVaultPathVariable(env, 'TOKEN_PATH');
   const file = named === undefined ? join(home, '.vault-token') : resolve(named);
   try {

@@ -36,10 +36,10 @@ interface ClusterRouting {
  * @param peers the cluster's peers, including `login.peer`, which is presumed to be the active node.
  */
 export function openClusterSession(login: PeerSession, peers: readonly Peer[]): ClusterSession {
-  return openAt({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
+  return createRoutedSession({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
 }
 
-function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
+function createRoutedSession(place: ClusterRouting, login: PeerSession): ClusterSession {
   const logins = new Map([[login.peer, login]]);
   const at = (peer: Peer): PeerSession => {
     const there = logins.get(peer) ?? login.at(peer);
@@ -68,7 +68,7 @@ function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
       upload: (path, source, options) => here().upload(path, source, options),
       inNamespace: (namespace) => within((session) => session.inNamespace(namespace)),
       at: (peer) => login.at(peer),
-      withToken: (token) => openAt(place, place.peer.session(token)),
+      withToken: (token) => createRoutedSession(place, place.peer.session(token)),
       async atOthers(method, path, body, options) {
         const others = place.peers.filter((peer) => peer !== place.peer);
         const asked = others.map((peer) => enter(at(peer)).request(method, path, body, options));
@@ -109,7 +109,7 @@ async function sendToActiveNode(
     await look();
   let waited = 0;
   for (let moves = 0; ;) {
-    const outcome = await attempt({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
+    const outcome = await attemptRequest({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
     if ('reply' in outcome && !isUnavailableResponse(outcome.reply)) return outcome.reply;
     const isLeaderless = 'reply' in outcome && isNoActiveNodeResponse(outcome.reply);
     const { moved, elects } = isLeaderless || peers.length > 1 ? await look() : { moved: false, elects: false };
@@ -132,7 +132,7 @@ async function sendToActiveNode(
 /** A response, or the error of a request that had no effect or is safe to resend. */
 type Outcome = { readonly reply: VaultResponse } | { readonly fault: QuorateError };
 
-async function attempt(
+async function attemptRequest(
   options: VaultRequestOptions,
   repeatable: boolean,
   isCluster: boolean,

@@ -13,7 +13,7 @@ import {
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
 import { findAutoUnsealError } from '../responses/auto-unseal-error.ts';
-import { rememberServerProduct } from './detect-vault-or-bao-cli.ts';
+import { setProductForHints } from './detect-vault-or-bao-cli.ts';
 import { openPeerSession, requireSuccessStatus } from './peer-session.ts';
 import type { PeerSettings } from './peer-settings.ts';
 
@@ -43,7 +43,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     }
     requireSuccessStatus(name, 'GET', 'sys/seal-status', reply);
     known ??= await identify(client, reply, options);
-    rememberServerProduct(known.flavour);
+    setProductForHints(known.flavour);
     return parseSealStatus(name, reply.body, known.flavour);
   };
 
@@ -123,7 +123,7 @@ export function connectPeer(settings: PeerSettings): Peer {
 
   const proveNamespaces = async (options?: VaultRequestOptions): Promise<void> => {
     // Vault's free edition ignores the namespace header and acts in the root namespace (observed on 1.14.0).
-    if (!(await server(options)).hasNamespaces) throw noNamespaces(name);
+    if (!(await server(options)).hasNamespaces) throw namespacesUnsupportedError(name);
   };
   return peer;
 }
@@ -144,7 +144,7 @@ async function identify(
   return identifyServer(said, getResponseData(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
 }
 
-function noNamespaces(name: string): QuorateError {
+function namespacesUnsupportedError(name: string): QuorateError {
   return new QuorateError(
     'server-unsupported',
     `${name} does not support namespaces, and would use the root namespace`,
@@ -179,14 +179,14 @@ async function initialise(
     // Keep a complete response even if its format is unknown: it may be the only copy of the shares.
     const kept = seen.raw !== undefined && isQuorateError(error, 'server-response');
     // A redirect is a complete response, and means that the server was not initialised.
-    if (!kept) throw seen.sent && !isQuorateError(error, 'server-redirect') ? replyLost(name, error) : error;
+    if (!kept) throw seen.sent && !isQuorateError(error, 'server-redirect') ? initResponseLostError(name, error) : error;
   }
   const { raw } = seen;
   if (reply !== undefined && reply.status !== 200) {
     raw?.wipe();
     throw initError(name, reply);
   }
-  if (raw === undefined) throw replyLost(name);
+  if (raw === undefined) throw initResponseLostError(name);
   const parts = reply === undefined ? undefined : parseInitResponse(reply.body);
   return {
     raw,
@@ -216,7 +216,7 @@ function initError(name: string, reply: VaultResponseWithTiming): QuorateError {
   });
 }
 
-function replyLost(name: string, error?: unknown): QuorateError {
+function initResponseLostError(name: string, error?: unknown): QuorateError {
   const why = isQuorateError(error) ? `: ${error.message}` : '';
   return new QuorateError(
     'init-reply-lost',
@@ -228,8 +228,8 @@ function replyLost(name: string, error?: unknown): QuorateError {
 }
 
 // Texts observed on OpenBao 2.7.2 and Vault 1.14.0; both put the cause of a failed unsealing into an error line.
-const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
-const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
+const INVALID_SHARE_MESSAGES = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
+const WRONG_SHARES_MESSAGES = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
 
 /**
  * Maps a failed unseal response to `not-initialised`, `share-invalid`, `shares-wrong`, an `AutoUnsealError`, or as
@@ -241,14 +241,14 @@ export function toUnsealError(name: string, reply: Pick<VaultResponseWithTiming,
   if (says(['is not initialized'])) {
     return new QuorateError('not-initialised', `${name} is not initialised`, { hint: 'Initialise the cluster first.' });
   }
-  if (says(NOT_A_SHARE)) {
+  if (says(INVALID_SHARE_MESSAGES)) {
     return new QuorateError('share-invalid', `${name} rejected the input: it is not a valid key share`, {
       hint: 'A share is 33 bytes: 66 hexadecimal digits or 44 base64 characters. The input did not count towards the threshold.',
     });
   }
   const sealFailure = findAutoUnsealError(name, reply);
   if (sealFailure !== undefined) return sealFailure;
-  if (says(WRONG_SET)) {
+  if (says(WRONG_SHARES_MESSAGES)) {
     return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
       hint: 'At least one share is wrong, duplicated, from another cluster, or from another rekey. Submit all shares again.',
     });

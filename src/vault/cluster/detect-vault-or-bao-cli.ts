@@ -17,7 +17,7 @@ export function resetVaultOrBaoDetection(env: Environment): void {
   [environment, identified, usedVaultToken] = [env, undefined, false];
 }
 
-export function rememberServerProduct(flavour: ServerProduct): void {
+export function setProductForHints(flavour: ServerProduct): void {
   identified = flavour;
 }
 
@@ -26,7 +26,7 @@ export function detectProductFromToken(token: string): void {
   usedVaultToken ||= token.startsWith('hv');
 }
 
-function likelyFlavour(): ServerProduct {
+function guessServerProduct(): ServerProduct {
   if (identified !== undefined) return identified;
   if (usedVaultToken) return 'vault';
   const folders = (environment['PATH'] ?? '').split(delimiter);
@@ -36,7 +36,7 @@ function likelyFlavour(): ServerProduct {
 }
 
 /** The name of the command-line client, for a hint. */
-export const getVaultCliName = (flavour = likelyFlavour()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
+export const getVaultCliName = (flavour = guessServerProduct()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
 
 /** The name of one of that client's variables, such as `VAULT_CACERT`; quorate reads both spellings. */
 export const getVaultEnvVariableName = (suffix: string): string => `${getVaultCliName().toUpperCase()}_${suffix}`;

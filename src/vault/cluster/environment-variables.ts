@@ -9,7 +9,7 @@ import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
 import type { PeerSettings } from './peer-settings.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
-const UNITS: Readonly<Record<string, number>> = {
+const DURATION_UNITS_MS: Readonly<Record<string, number>> = {
   ns: 1e-6,
   us: 1e-3,
   µs: 1e-3,
@@ -21,8 +21,8 @@ const UNITS: Readonly<Record<string, number>> = {
 };
 /** The general proxy variables. They are usually set machine-wide, often without Vault in mind. */
 const GENERAL_PROXY_VARIABLES = ['HTTPS_PROXY', 'https_proxy', 'ALL_PROXY', 'all_proxy'];
-const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
-const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
+const TRUE_VALUES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
+const FALSE_VALUES = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
 
 /**
  * Returns `BAO_name`, else `VAULT_name`. As in OpenBao's CLI, a BAO_ variable takes precedence even if it is empty. An
@@ -184,8 +184,8 @@ function decodePemVariable(given: string, variable: string): string {
 
 function assertTlsVerificationEnabled(env: Environment): void {
   const text = readVaultVariable(env, 'SKIP_VERIFY') ?? '';
-  if (NO.has(text)) return;
-  if (YES.has(text)) {
+  if (FALSE_VALUES.has(text)) return;
+  if (TRUE_VALUES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
       hint: `Unset the variable, and specify the CA (${getVaultEnvVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
@@ -198,7 +198,7 @@ function parseDuration(text: string): number {
   const seconds = /^[0-9]+$/.test(text) ? `${text}s` : text;
   let total = 0;
   const rest = seconds.replace(/([0-9]+(?:\.[0-9]+)?)(ns|us|µs|ms|s|m|h|d)/g, (_all, amount: string, unit: string) => {
-    total += Number(amount) * (UNITS[unit] ?? 0);
+    total += Number(amount) * (DURATION_UNITS_MS[unit] ?? 0);
     return '';
   });
   // A timer takes at most 2^31-1 ms.

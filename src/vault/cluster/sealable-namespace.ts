@@ -43,9 +43,9 @@ export function scopePeersToNamespace(
   { home, logIn }: { readonly home: string; readonly logIn: PeerAuthenticator },
 ): NamespacePeers {
   const inner = trimSlashes(namespace);
-  const atHome: PeerAuthenticator = (server) => logIn(startingIn(server, home));
+  const atHome: PeerAuthenticator = (server) => logIn(withHomeNamespace(server, home));
   const entries = servers.map((server) => {
-    const peer = inner === '' ? server : namespacePeer(server, inner, async () => (await atHome(server)).session);
+    const peer = inner === '' ? server : createNamespacePeer(server, inner, async () => (await atHome(server)).session);
     return { server, peer };
   });
   return {
@@ -69,7 +69,7 @@ function trimSlashes(namespace: string): string {
 }
 
 /** Returns the same server with sessions that start in `namespace`, regardless of its settings. */
-function startingIn(server: Peer, namespace: string): Peer {
+function withHomeNamespace(server: Peer, namespace: string): Peer {
   return {
     ...server,
     get certificate() {
@@ -79,7 +79,7 @@ function startingIn(server: Peer, namespace: string): Peer {
   };
 }
 
-function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<PeerSession>): Peer {
+function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promise<PeerSession>): Peer {
   const { name } = server;
   const segments = namespace.split('/');
   const child = segments.pop() ?? '';
@@ -117,7 +117,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
   const identity = async (options?: VaultRequestOptions): Promise<string> => {
     if (uuid !== undefined) return uuid;
     const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
-    if (reply.status !== 200) throw namespaceRefusal(name, 'GET', fromRoot, namespace, reply);
+    if (reply.status !== 200) throw toNamespaceError(name, 'GET', fromRoot, namespace, reply);
     const it = new ResponseFieldReader(unwrapResponseData(reply.body));
     const found = it.text('uuid');
     it.settle(name, fromRoot);
@@ -154,7 +154,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
     }
     const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
     if (isMissing(reply)) return { ...status, ...MISSING_NAMESPACE_STATUS };
-    if (reply.status !== 200) throw namespaceRefusal(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
+    if (reply.status !== 200) throw toNamespaceError(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
     return read(status, reply.body, options);
   };
 
@@ -164,9 +164,9 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
   ): Promise<SealStatus> => {
     const status = known ?? (await sealStatus(options));
     const reply = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
-    if (says(reply, 'post-unseal')) throw notLoaded(name, namespace);
+    if (hasErrorText(reply, 'post-unseal')) throw namespaceLoadError(name, namespace);
     if (reply.status === 400) throw toUnsealError(name, reply);
-    if (reply.status !== 200) throw namespaceRefusal(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
+    if (reply.status !== 200) throw toNamespaceError(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
     return read(status, reply.body, options);
   };
 
@@ -180,7 +180,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Pee
       return server.certificate;
     },
     sealStatus,
-    initialise: (request, options) => create({ name, namespace, child, fromRoot, ask }, request, options),
+    initialise: (request, options) => createSealableNamespace({ name, namespace, child, fromRoot, ask }, request, options),
     unseal: (share, options = {}) => unsealCall({ key: share }, options),
     resetUnseal: (options) => unsealCall({ reset: true }, options),
     session: (inside) => ({ ...server.session(inside).inNamespace(namespace), peer }),
@@ -209,7 +209,7 @@ const MISSING_NAMESPACE_STATUS = {
   recoverySeal: false,
 } as const;
 
-interface Creation {
+interface NamespaceCreationContext {
   readonly name: string;
   readonly namespace: string;
   readonly child: string;
@@ -226,8 +226,8 @@ interface Creation {
  * Creates the namespace, which starts sealed. Its shares are returned once, in hexadecimal: OpenPGP messages if keys
  * were given.
  */
-async function create(
-  { name, namespace, child, fromRoot, ask }: Creation,
+async function createSealableNamespace(
+  { name, namespace, child, fromRoot, ask }: NamespaceCreationContext,
   { shares, threshold, pgpKeys }: InitRequest,
   options?: VaultRequestOptions,
 ): Promise<InitResponse> {
@@ -252,12 +252,12 @@ async function create(
       },
     );
   }
-  if (says(reply, 'cannot modify existing namespace')) {
+  if (hasErrorText(reply, 'cannot modify existing namespace')) {
     throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
       hint: 'If the namespace has its own seal, its key shares were issued when it was created. A seal cannot be added to an existing namespace.',
     });
   }
-  if (reply.status !== 200) throw namespaceRefusal(name, 'POST', fromRoot, namespace, reply);
+  if (reply.status !== 200) throw toNamespaceError(name, 'POST', fromRoot, namespace, reply);
   const { key_shares: list } = getResponseData(reply);
   const keys = Array.isArray(list) ? list.map(String) : [];
   return {
@@ -269,17 +269,17 @@ async function create(
 
 /** `namespace "x/" doesn't exist` comes with 500, `namespace not found` (its parent) with 404 (OpenBao 2.7.2). */
 function isMissing(reply: VaultResponse): boolean {
-  return reply.status !== 200 && (says(reply, "doesn't exist") || says(reply, 'namespace not found'));
+  return reply.status !== 200 && (hasErrorText(reply, "doesn't exist") || hasErrorText(reply, 'namespace not found'));
 }
 
-function namespaceRefusal(
+function toNamespaceError(
   name: string,
   method: HttpMethod,
   path: string,
   namespace: string,
   reply: VaultResponse,
 ): QuorateError {
-  if (says(reply, 'not sealable')) {
+  if (hasErrorText(reply, 'not sealable')) {
     return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
       hint: 'This namespace is sealed and unsealed with the cluster. Only a namespace that was created with its own seal has key shares.',
     });
@@ -302,7 +302,7 @@ function namespaceRefusal(
  * Builds the error for correct shares when the namespace's contents cannot be loaded. This happens after a restart if
  * it contains a sealed namespace, whose mounts the server tries to read with the wrong key (OpenBao 2.7.2).
  */
-function notLoaded(name: string, namespace: string): QuorateError {
+function namespaceLoadError(name: string, namespace: string): QuorateError {
   return new QuorateError(
     'server-error',
     `the shares for ${namespace} are correct, but ${name} cannot load the namespace's contents`,
@@ -312,6 +312,6 @@ function notLoaded(name: string, namespace: string): QuorateError {
   );
 }
 
-function says(reply: VaultResponse, text: string): boolean {
+function hasErrorText(reply: VaultResponse, text: string): boolean {
   return reply.errors.some((line) => line.includes(text));
 }

@@ -67,7 +67,7 @@ export function compareVersions(one: string, other: string): number {
   return numbers(one).localeCompare(numbers(other), 'en', { numeric: true });
 }
 
-type Answer = Readonly<Record<string, unknown>>;
+type StatusResponse = Readonly<Record<string, unknown>>;
 
 /**
  * Identifies the product from `sys/seal-status`, which works even while sealed. OpenBao has `commit_date` from 2.6 on.
@@ -76,20 +76,20 @@ type Answer = Readonly<Record<string, unknown>>;
  * @param health undefined if `sys/health` has not been read yet.
  * @returns undefined if `health` is needed to decide.
  */
-export function identifyServer(sealStatus: Answer, health?: Answer): ServerInfo | undefined {
+export function identifyServer(sealStatus: StatusResponse, health?: StatusResponse): ServerInfo | undefined {
   const version = new ResponseFieldReader(sealStatus).label('version') ?? '';
-  if ('commit_date' in sealStatus) return openbao(version);
+  if ('commit_date' in sealStatus) return describeOpenBaoServer(version);
   const vault: ServerInfo = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
   if (version.startsWith('1.') || version.startsWith('0.')) return vault;
   if (!isRecord(health)) return undefined;
   if (VAULT_HEALTH_FIELDS.some((field) => field in health)) {
     return { ...vault, hasNamespaces: vault.hasNamespaces || health['enterprise'] === true };
   }
-  return version === '' && 'build_date' in sealStatus ? vault : openbao(version);
+  return version === '' && 'build_date' in sealStatus ? vault : describeOpenBaoServer(version);
 }
 
 const VAULT_HEALTH_FIELDS = ['enterprise', 'echo_duration_ms', 'clock_skew_ms'];
 
-function openbao(version: string): ServerInfo {
+function describeOpenBaoServer(version: string): ServerInfo {
   return { flavour: 'openbao', version, hasNamespaces: !isVersionOlderThan(version, FIRST_NAMESPACE_VERSION) };
 }

@@ -28,7 +28,7 @@ export interface ConnectAbortOptions {
   readonly abandon?: AbortSignal;
 }
 
-type Created = (error: Error | null, socket: Duplex) => void;
+type ConnectionCallback = (error: Error | null, socket: Duplex) => void;
 
 interface ConnectionSettings {
   /** The peer's name, for messages. */
@@ -60,7 +60,7 @@ export class PeerHttpAgent extends Agent {
     this.#settings = settings;
   }
 
-  override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: Created): undefined {
+  override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: ConnectionCallback): undefined {
     this.#open(options.abandon).then(
       (socket) => created?.(null, socket),
       // Node's types require a socket even with an error, but Node does not use it.
@@ -89,7 +89,7 @@ export class PeerHttpAgent extends Agent {
         : this.#establish(openTlsConnection(address, identity, tunnel), signal, identity);
     }
     try {
-      return await this.#establish(start(address, identity), signal, identity);
+      return await this.#establish(openSocket(address, identity), signal, identity);
     } catch (error) {
       if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
       throw mentionIgnoredProxyVariableInError(error, ignoredProxyVariable);
@@ -126,10 +126,10 @@ export class PeerHttpAgent extends Agent {
         );
       };
       const onClose = (): void => {
-        settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
+        settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE_ERROR_OPTIONS));
       };
       const timer = setTimeout(() => {
-        settle(new QuorateError('server-timeout', `connecting to ${name} timed out`, UNREACHABLE));
+        settle(new QuorateError('server-timeout', `connecting to ${name} timed out`, UNREACHABLE_ERROR_OPTIONS));
       }, timeout);
       signal?.addEventListener('abort', onAbort);
       socket.on('error', onError).on('close', onClose);
@@ -156,7 +156,7 @@ export class PeerHttpAgent extends Agent {
   }
 }
 
-const UNREACHABLE = { hint: 'Check that the server is running and that the address is correct.' };
+const UNREACHABLE_ERROR_OPTIONS = { hint: 'Check that the server is running and that the address is correct.' };
 
 /** The message and hint for each system error code. */
 const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hint: string]>> = {
@@ -194,7 +194,7 @@ export function toConnectionError(name: string, error: unknown, proxy?: ForwardP
   const code = readSystemErrorCode(error);
   const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
-  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE);
+  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE_ERROR_OPTIONS);
   if (code.startsWith('HPE_')) {
     return new QuorateError('server-response', `${name} did not send a valid HTTP response (${code})`, {
       hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server, and whether it needs https.',
@@ -202,7 +202,7 @@ export function toConnectionError(name: string, error: unknown, proxy?: ForwardP
   }
   return isTlsCode(code)
     ? createTlsError(name, code)
-    : new QuorateError('server-unreachable', `the connection to ${name} failed (${code})`, UNREACHABLE);
+    : new QuorateError('server-unreachable', `the connection to ${name} failed (${code})`, UNREACHABLE_ERROR_OPTIONS);
 }
 
 // Node's TLS codes are OpenSSL's verification names (CERT_HAS_EXPIRED, DEPTH_ZERO_SELF_SIGNED_CERT...), ERR_TLS_*,
@@ -211,7 +211,7 @@ function isTlsCode(code: string): boolean {
   return /CERT|^ERR_(TLS|SSL)|^EPROTO$|SIGNATURE|ISSUER|CRL|CHAIN|HOSTNAME_MISMATCH/.test(code);
 }
 
-function start(address: ServerAddress, identity: PeerTlsConfig | undefined): Socket {
+function openSocket(address: ServerAddress, identity: PeerTlsConfig | undefined): Socket {
   if (address.kind === 'unix') return connectPlain({ path: address.socket });
   if (address.kind === 'http') return connectPlain({ host: address.host, port: address.port });
   if (identity === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');

@@ -29,7 +29,7 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
     (shown) =>
       shown !== undefined && Date.parse(shown.validTo) < Date.now()
         ? {
-            reason: `has a certificate that expired on ${day(shown.validTo)}`,
+            reason: `has a certificate that expired on ${formatDate(shown.validTo)}`,
             hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultEnvVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
@@ -40,7 +40,7 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
   [
     /^CERT_NOT_YET_VALID$/,
     (shown) => ({
-      reason: `has a certificate that is not valid yet${shown === undefined ? '' : ` (valid from ${day(shown.validFrom)})`}`,
+      reason: `has a certificate that is not valid yet${shown === undefined ? '' : ` (valid from ${formatDate(shown.validFrom)})`}`,
       hint: "Check this machine's clock. If it is correct, wait until the certificate is valid, or issue a new one.",
     }),
   ],
@@ -90,4 +90,4 @@ function formatCertificateNames(shown: X509Certificate | undefined): string {
   return `: ${names.slice(0, MAX_SHOWN_NAMES).join(', ')}${names.length > MAX_SHOWN_NAMES ? ' and more' : ''}`;
 }
 
-const day = (date: string): string => new Date(date).toISOString().slice(0, 10);
+const formatDate = (date: string): string => new Date(date).toISOString().slice(0, 10);

@@ -13,7 +13,7 @@ import {
 } from 'node:tls';
 import { type ServerAddress, isIpAddress } from './address.ts';
 import { getVaultEnvVariableName } from '../cluster/detect-vault-or-bao-cli.ts';
-import { loadDefaultCaCertificates, clearNodeDefaultCas } from '../../core/trusted-cas.ts';
+import { loadDefaultCaCertificates, clearDefaultCaCertificates } from '../../core/trusted-cas.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { extractCertificates, readCertificates } from '../../core/certificates.ts';
@@ -70,7 +70,7 @@ export async function readTrustedCas(settings: PeerSettings): Promise<readonly s
 }
 
 async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<readonly string[] | undefined> {
-  if (ca !== undefined) return readAuthorities(ca);
+  if (ca !== undefined) return readCaCertificates(ca);
   return authorities === undefined
     ? undefined
     : parseValidCertificates(Buffer.from(authorities), 'the supplied CA bundle');
@@ -153,9 +153,9 @@ export function parseCertificatePin(text: string): string {
 }
 
 /** Reads all PEM certificates from a file or from the files in a folder, skipping files that contain none. */
-async function readAuthorities(path: string): Promise<readonly string[]> {
+async function readCaCertificates(path: string): Promise<readonly string[]> {
   const certificates: string[] = [];
-  for (const file of filesAt(path)) {
+  for (const file of listFiles(path)) {
     const bytes = await readFileWithLimit(file, MAX_PEM_BYTES);
     certificates.push(...parseValidCertificates(bytes, file));
   }
@@ -170,7 +170,7 @@ function parseValidCertificates(bytes: Uint8Array, place: string): readonly stri
 }
 
 /** Returns `path` itself, or its files if it is a folder. */
-function filesAt(path: string): readonly string[] {
+function listFiles(path: string): readonly string[] {
   try {
     if (!statSync(path).isDirectory()) return [path];
     return readdirSync(path)
@@ -200,7 +200,7 @@ function isCertificate(pem: string): boolean {
 }
 
 /** Shared by all peers without a CA, pin or client certificate: loading the default CAs takes longer than a request. */
-let ordinary: SecureContext | undefined;
+let defaultSecureContext: SecureContext | undefined;
 
 async function secureContext(settings: PeerSettings, ca: readonly string[] | undefined): Promise<SecureContext> {
   const { clientCertificate, clientKey, clientIdentity } = settings;
@@ -209,7 +209,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
       hint: `Give both client-certificate and client-key (${getVaultEnvVariableName('CLIENT_CERT')} and ${getVaultEnvVariableName('CLIENT_KEY')}), or neither.`,
     });
   }
-  clearNodeDefaultCas();
+  clearDefaultCaCertificates();
   const make = (own: SecureContextOptions = {}): SecureContext =>
     createSecureContext({
       minVersion: 'TLSv1.2',
@@ -225,7 +225,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
     });
   }
   if (clientCertificate === undefined || clientKey === undefined) {
-    return ca === undefined ? (ordinary ??= make()) : make();
+    return ca === undefined ? (defaultSecureContext ??= make()) : make();
   }
   const certificate = await readCertificates(clientCertificate);
   const key = await readSecretFile(clientKey, { form: 'bytes' });

@@ -13,14 +13,14 @@ export async function streamUploadBody(outgoing: ClientRequest, source: UploadSo
     sent += chunk.length;
     if (sent > source.size) throw fileChangedError(name);
     if (outgoing.destroyed || outgoing.writableEnded) return;
-    if (!outgoing.write(chunk)) await drained(outgoing);
+    if (!outgoing.write(chunk)) await waitForDrain(outgoing);
   }
   if (sent !== source.size) throw fileChangedError(name);
   outgoing.end();
 }
 
 /** Waits until the request drains, closes or fails. */
-function drained(outgoing: ClientRequest): Promise<void> {
+function waitForDrain(outgoing: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       outgoing.off('drain', done).off('close', done).off('error', done);

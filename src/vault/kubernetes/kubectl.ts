@@ -87,7 +87,7 @@ export class Kubectl {
    * @returns `program-missing`, `cluster-unknown`, `kubernetes-denied` or `server-unreachable`.
    */
   describeFailure({ status, stderr }: KubectlExit, action: string): QuorateError {
-    if (status === NOT_FOUND_STATUS) return missingKubectl();
+    if (status === NOT_FOUND_STATUS) return kubectlMissingError();
     if (/context was not found|context "[^\n]*" does not exist|no context exists/.test(stderr)) {
       return new QuorateError('cluster-unknown', `kubectl has no context ${this.context}`, {
         hint: 'Name a context that kubectl config get-contexts lists, or set KUBECONFIG to the file that has it.',
@@ -118,14 +118,14 @@ export async function readCurrentKubeContext(env: Variables, signal?: AbortSigna
     startKubectl(['config', 'current-context'], env, (text) => (output += text)),
     signal,
   );
-  if (exit?.status === NOT_FOUND_STATUS) throw missingKubectl();
+  if (exit?.status === NOT_FOUND_STATUS) throw kubectlMissingError();
   if (exit?.status === 0) return output.trim();
   throw new QuorateError('cluster-unknown', 'kubectl has no current context', {
     hint: 'Give --kube-context with a name that kubectl config get-contexts lists.',
   });
 }
 
-function missingKubectl(): QuorateError {
+function kubectlMissingError(): QuorateError {
   return new QuorateError('program-missing', 'this cluster runs in Kubernetes, and kubectl is not on PATH', {
     hint: 'Install kubectl, or add its folder to PATH.',
   });

@@ -47,7 +47,7 @@ export async function readKvV2Entry(
     if (reply.errors.length === 0) return { version: 0, data: undefined };
     throw missingKvMountError(place);
   }
-  if (reply.status !== 200) throw refused('GET', place, reply);
+  if (reply.status !== 200) throw toKvResponseError('GET', place, reply);
   // A KV version 1 store has no versions and no check-and-set.
   if (typeof version !== 'number') throw missingKvMountError(place);
   return { version, data: field(data, 'data') ?? undefined };
@@ -114,7 +114,7 @@ async function writeOnce(
   if (reply.status === 200) return true;
   // A 500 can mean that the audit device failed after the write (OpenBao 2.7.2): read back as well.
   const raced = reply.errors.some((line) => line.includes('check-and-set'));
-  if (!raced && reply.status !== 500) throw refused('POST', place, reply);
+  if (!raced && reply.status !== 500) throw toKvResponseError('POST', place, reply);
   return false;
 }
 
@@ -128,7 +128,7 @@ function missingKvMountError({ mount, hint }: KvV2Location): QuorateError {
   });
 }
 
-function refused(asked: 'GET' | 'POST', place: KvV2Location, reply: VaultResponse): QuorateError {
+function toKvResponseError(asked: 'GET' | 'POST', place: KvV2Location, reply: VaultResponse): QuorateError {
   const path = dataPath(place);
   const hint = place.hint ?? `The token's policy needs create, read and update on ${path}.`;
   return toResponseError('the server', `${asked} ${path}`, reply, reply.status === 403 ? hint : undefined);

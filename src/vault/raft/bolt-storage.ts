@@ -39,13 +39,13 @@ export async function readRaftStorage(
   if (file === undefined) return new Map();
   try {
     for (let left = MAX_READ_ATTEMPTS; left > 0; left -= 1) {
-      const before = await newestMeta(file);
+      const before = await readNewestMeta(file);
       const values = await readValues(file, before, keys).catch((error: unknown) => {
         if (error instanceof RangeError) return undefined;
         throw error;
       });
       // Pages freed by a transaction are overwritten only by the next one.
-      const after = await newestMeta(file);
+      const after = await readNewestMeta(file);
       if (before.transaction !== after.transaction) continue;
       if (values === undefined) throw new QuorateError('file-invalid', `${path} is corrupt`);
       return values;
@@ -56,16 +56,16 @@ export async function readRaftStorage(
   throw new QuorateError('file-invalid', `cannot read ${path}: it keeps changing during the read`);
 }
 
-async function newestMeta(file: FileHandle): Promise<Meta> {
-  const first = await metaAt(file, 0);
-  const second = await metaAt(file, first?.pageSize ?? 4096);
+async function readNewestMeta(file: FileHandle): Promise<Meta> {
+  const first = await readMeta(file, 0);
+  const second = await readMeta(file, first?.pageSize ?? 4096);
   const [newest] = [first, second].flatMap((one) => one ?? []).sort((a, b) => (a.transaction < b.transaction ? 1 : -1));
   if (newest === undefined) throw new QuorateError('file-invalid', "the server's vault.db is not a Raft storage file");
   return newest;
 }
 
-async function metaAt(file: FileHandle, position: number): Promise<Meta | undefined> {
-  const bytes = await bytesAt(file, position + HEADER, 64);
+async function readMeta(file: FileHandle, position: number): Promise<Meta | undefined> {
+  const bytes = await readBytes(file, position + HEADER, 64);
   if (bytes.length < 64 || bytes.readUInt32LE(0) !== MAGIC) return undefined;
   return {
     pageSize: bytes.readUInt32LE(8),
@@ -99,11 +99,11 @@ async function findValue(file: FileHandle, pageSize: number, top: number, key: s
   const wanted = Buffer.from(key);
   let id = top;
   for (let depth = 0; depth < 32; depth += 1) {
-    const header = await bytesAt(file, id * pageSize, HEADER);
+    const header = await readBytes(file, id * pageSize, HEADER);
     const [flags, count, more] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
     const length = (more + 1) * pageSize;
     if (length > MAX_PAGE_BYTES) throw new RangeError('a bbolt page exceeds the size limit');
-    const page = await bytesAt(file, id * pageSize, length);
+    const page = await readBytes(file, id * pageSize, length);
     let next: number | undefined;
     for (let index = 0; index < count; index += 1) {
       const element = HEADER + index * ELEMENT;
@@ -123,7 +123,7 @@ async function findValue(file: FileHandle, pageSize: number, top: number, key: s
   throw new RangeError('the bbolt tree exceeds the depth limit');
 }
 
-async function bytesAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+async function readBytes(file: FileHandle, position: number, length: number): Promise<Buffer> {
   const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
   return buffer.subarray(0, bytesRead);
 }

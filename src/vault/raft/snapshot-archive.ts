@@ -47,10 +47,10 @@ export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Arra
           // The archive ends with blocks of zeros.
           if (header.length < TAR_BLOCK_BYTES || header[0] === 0) continue;
           if (header.toString('latin1', 257, 262) !== 'ustar') throw incompleteSnapshotError();
-          file = textAt(header, 0, 100);
-          left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(textAt(header, 124, 12), 8));
+          file = readHeaderField(header, 0, 100);
+          left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(readHeaderField(header, 124, 12), 8));
           if (Number.isNaN(left) || left < 0) throw incompleteSnapshotError();
-          modified = (parseInt(textAt(header, 136, 12), 8) || 0) * 1000;
+          modified = (parseInt(readHeaderField(header, 136, 12), 8) || 0) * 1000;
           padding = (TAR_BLOCK_BYTES - (left % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES;
           extension = '';
         }
@@ -64,7 +64,7 @@ export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Arra
 
 const isExtension = (header: Uint8Array): boolean => header[156] === 0x78;
 
-const textAt = (header: Buffer, start: number, length: number): string =>
+const readHeaderField = (header: Buffer, start: number, length: number): string =>
   header.toString('latin1', start, start + length).replace(/\0[^]*$/, '');
 
 function incompleteSnapshotError(): QuorateError {

@@ -43,7 +43,7 @@ export async function applyResourceChanges(
     if (resource.kind === 'mount' && (await diffResource(session, resource, signal)).state === 'same') continue;
     const more = also?.(resource);
     if (state === 'same' && more?.again !== true) continue;
-    await writeOnce(session, resource, { ...resource.data, ...more?.data, ...checkAndSet(change) }, signal);
+    await writeResource(session, resource, { ...resource.data, ...more?.data, ...buildCasParameter(change) }, signal);
     const isOld = (now: ResourceChange): boolean => now.state !== 'same' && sameChange(now, change);
     const after = await waitUntilChangeVisible(resource.path, () => diffResource(session, resource, signal), isOld, {
       signal,
@@ -62,7 +62,7 @@ export async function applyResourceChanges(
 }
 
 /** Prevents overwriting a policy that changed after the plan was shown. Vault 1.14 ignores `cas`. */
-function checkAndSet({ resource, state, version }: ResourceChange): Readonly<Record<string, unknown>> {
+function buildCasParameter({ resource, state, version }: ResourceChange): Readonly<Record<string, unknown>> {
   if (!isAclPolicyPath(resource.path)) return {};
   if (state === 'new') return { cas: -1 };
   return version === undefined ? {} : { cas: version };
@@ -84,7 +84,7 @@ function chooseWriteHint({ path, kind }: VaultResource): string | undefined {
 }
 
 /** Writes a resource, retrying while a new KV mount briefly returns 400 (OpenBao 2.7.2). */
-async function writeOnce(
+async function writeResource(
   session: PeerSession,
   resource: VaultResource,
   data: unknown,

@@ -28,18 +28,18 @@ const GENERIC_JWT_CLAIMS = new Set([
 
 type ClaimValue = string | readonly string[];
 type Claims = Readonly<Record<string, ClaimValue>>;
-const valuesOf = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
+const listClaimValues = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
 
 /** Reports whether the bound claims identify a specific project. */
 function bindsProjectClaim(claims: Claims): boolean {
   return Object.entries(claims).some(
-    ([name, value]) => !GENERIC_JWT_CLAIMS.has(name) && valuesOf(value).every((one) => !one.startsWith('*')),
+    ([name, value]) => !GENERIC_JWT_CLAIMS.has(name) && listClaimValues(value).every((one) => !one.startsWith('*')),
   );
 }
 
 const hasStar = (claims: Claims): boolean =>
   Object.values(claims)
-    .flatMap(valuesOf)
+    .flatMap(listClaimValues)
     .some((one) => one.includes('*'));
 
 const approle = {

@@ -4,7 +4,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { AuthRoleConfig } from './auth-role-schema.ts';
 import { createVaultResource, type VaultResource } from './resource.ts';
 
-type Of<M extends AuthRoleConfig['method']> = Extract<AuthRoleConfig, { readonly method: M }>;
+type AuthRoleConfigFor<M extends AuthRoleConfig['method']> = Extract<AuthRoleConfig, { readonly method: M }>;
 
 /** An auth role that a setup creates: its auth method, and its tokens' policies, networks and TTL. */
 export type AuthRoleSpec = AuthRoleConfig & {
@@ -56,18 +56,18 @@ function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): 
 }
 
 /** Builds the JWT trust settings. All are set explicitly, so that an added key or URL shows as drift. */
-function buildJwtConfig(login: Of<'jwt'>, issuer: string, files: PemFileContents): Readonly<Record<string, unknown>> {
+function buildJwtConfig(login: AuthRoleConfigFor<'jwt'>, issuer: string, files: PemFileContents): Readonly<Record<string, unknown>> {
   const { 'public-keys': keys, 'issuer-ca': ca } = login;
   return {
     bound_issuer: issuer,
     oidc_discovery_url: keys === undefined ? issuer : '',
     oidc_discovery_ca_pem: ca === undefined ? '' : (files.get(ca) ?? ''),
     jwks_url: '',
-    jwt_validation_pubkeys: keys === undefined ? [] : publicKeys(files.get(keys) ?? ''),
+    jwt_validation_pubkeys: keys === undefined ? [] : splitPemBlocks(files.get(keys) ?? ''),
   };
 }
 
-function publicKeys(pem: string): readonly string[] {
+function splitPemBlocks(pem: string): readonly string[] {
   const found = pem.match(/-----BEGIN ([A-Z ]+)-----[\s\S]+?-----END \1-----/g) ?? [];
   return found.map((key) => key.trim());
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { diffLines, writtenFieldMatchesVault, writtenValueMatchesVault } from '../../core/documents/diff.ts';
+import { diffLines, fieldMatchesReadBack, valueMatchesReadBack } from '../../core/documents/diff.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readPath } from '../api/commands.ts';
 import { toResponseError } from '../responses/errors.ts';
@@ -20,7 +20,7 @@ export interface ResourceChange {
   readonly make?: (signal: AbortSignal) => Promise<void>;
 }
 
-type Live = Readonly<Record<string, unknown>>;
+type LiveResource = Readonly<Record<string, unknown>>;
 
 /**
  * Compares resources with the server.
@@ -54,7 +54,7 @@ export async function diffResource(
     return { resource, state: 'new', lines };
   }
   if (kind === 'mount' || kind === 'foreign') {
-    if (Object.entries(data).every(([key, value]) => writtenValueMatchesVault(value, live[key]))) {
+    if (Object.entries(data).every(([key, value]) => valueMatchesReadBack(value, live[key]))) {
       return { resource, state: 'same', lines: [] };
     }
     throw new QuorateError('preflight-failed', `the existing mount at ${path} has a different type or version`, {
@@ -73,12 +73,12 @@ export async function diffResource(
 }
 
 /** Compares one field. Order matters for SQL statements, but not for other lists. */
-function isSame(key: string, wanted: unknown, live: Live): boolean {
+function isSame(key: string, wanted: unknown, live: LiveResource): boolean {
   const there = live[key];
   if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
   if (Array.isArray(wanted) && wanted.length === 0)
-    return there === undefined || there === null || writtenValueMatchesVault([], there) || isEmpty(there);
-  return writtenFieldMatchesVault(key, wanted, live);
+    return there === undefined || there === null || valueMatchesReadBack([], there) || isEmpty(there);
+  return fieldMatchesReadBack(key, wanted, live);
 }
 
 const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
@@ -97,7 +97,7 @@ const NOT_FOUND_ERRORS = /no (?:secret|auth) engine|not find header|cannot fetch
 export const isAclPolicyPath = (path: string): boolean => path.startsWith('sys/policies/acl/');
 
 /** Reads a resource in the shape in which it is written. Returns undefined if it does not exist. */
-async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<Live | undefined> {
+async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<LiveResource | undefined> {
   // An audit device has no read endpoint (Vault 1.14.0), so find it in the list of devices.
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
@@ -109,11 +109,11 @@ async function readLive(session: PeerSession, path: string, signal: AbortSignal)
     throw toResponseError(session.peer.name, `GET ${path}`, reply, hint);
   }
   const body = reply.body as { readonly data?: unknown };
-  const data = (body.data ?? body) as Live;
-  if (device !== undefined) return data[`${device}/`] as Live | undefined;
+  const data = (body.data ?? body) as LiveResource;
+  if (device !== undefined) return data[`${device}/`] as LiveResource | undefined;
   // An audited header's settings are nested under its name.
   const header = /^sys\/config\/auditing\/request-headers\/(.+)$/.exec(path)?.[1];
-  if (header !== undefined) return data[header] as Live | undefined;
+  if (header !== undefined) return data[header] as LiveResource | undefined;
   // The lockout setting is written nested but returned flat (OpenBao 2.7.2, Vault 1.14.0).
   const { user_lockout_disable: unlocked } = data;
   if (unlocked !== undefined) return { ...data, user_lockout_config: { lockout_disable: unlocked } };

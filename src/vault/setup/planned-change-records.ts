@@ -20,7 +20,7 @@ const MAX_SETUP_FILE_BYTES = 1 << 20;
 const text = v.pipe(v.string(), v.minLength(1));
 const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 
-const statement = v.strictObject({
+const setupAnnouncementSchema = v.strictObject({
   version: v.literal(1),
   /** Such as `quorate db setup`. */
   command: text,
@@ -30,7 +30,7 @@ const statement = v.strictObject({
   /** The HMAC of the token's accessor, by audit device. */
   login: v.record(text, hash),
 });
-type Statement = v.InferOutput<typeof statement>;
+type SetupAnnouncement = v.InferOutput<typeof setupAnnouncementSchema>;
 
 /** The paths that a setup may write: roles, mounts and secrets engines, but no users, plugins or audit devices. */
 const SETUP_WRITABLE_PATH =
@@ -43,10 +43,10 @@ const SETUP_WRITABLE_PATH =
  * @returns the reason if nothing was written.
  * @throws QuorateError as files do.
  */
-export async function writePlannedVaultChangeRecord(
+export async function writeSetupAnnouncement(
   records: string,
   session: PeerSession,
-  { command, paths }: Pick<Statement, 'command' | 'paths'>,
+  { command, paths }: Pick<SetupAnnouncement, 'command' | 'paths'>,
 ): Promise<AuditHashes['missing']> {
   const { hashes, missing } = await fetchAccessorHashes(session);
   if (Object.keys(hashes).length === 0) return missing ?? 'no answer';
@@ -54,7 +54,7 @@ export async function writePlannedVaultChangeRecord(
   const folder = join(records, FOLDER);
   await ensurePrivateFolder(folder);
   const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
-  const said: Statement = { version: 1, command, time, paths, login: hashes };
+  const said: SetupAnnouncement = { version: 1, command, time, paths, login: hashes };
   await writeNewFile(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
   return undefined;
 }
@@ -71,13 +71,13 @@ async function fetchAccessorHashes(session: PeerSession): Promise<AuditHashes> {
   }
 }
 
-interface Setup extends Statement {
+interface Setup extends SetupAnnouncement {
   /** The request IDs attributed to this setup, by path. */
   readonly made: Map<string, Set<string>>;
 }
 
-/** Matches audit entries to the setups recorded by `writePlannedVaultChangeRecord`. */
-export class PlannedVaultChangeRecords {
+/** Matches audit entries to the setups recorded by `writeSetupAnnouncement`. */
+export class SetupAnnouncements {
   readonly #folder: string;
   /** Names of the files already read. Files never change once written. */
   readonly #read = new Set<string>();
@@ -93,7 +93,7 @@ export class PlannedVaultChangeRecords {
     const names = await readdir(this.#folder).catch(() => []);
     for (const name of names.filter((one) => one.endsWith('.json') && !this.#read.has(one))) {
       const content = await readTextFile(join(this.#folder, name), MAX_SETUP_FILE_BYTES).catch(() => '');
-      const read = v.safeParse(v.pipe(v.string(), v.parseJson(), statement), content);
+      const read = v.safeParse(v.pipe(v.string(), v.parseJson(), setupAnnouncementSchema), content);
       // The file may be partly copied, so try it again next time.
       if (!read.success) continue;
       this.#read.add(name);

@@ -6,7 +6,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { syncFolder, writeNewFile } from '../../core/files/files.ts';
-import { hashEpochStatementText } from '../shares/envelope.ts';
+import { sha256OfText } from '../shares/envelope.ts';
 import type { BackupReport, ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
@@ -91,7 +91,7 @@ export async function ensureBackupCopies(
   const report: BackupReport = {
     wallet: wallet.name,
     epoch: epoch.epoch,
-    commit: hashEpochStatementText(epoch.commit ?? ''),
+    commit: sha256OfText(epoch.commit ?? ''),
     manifest: hash,
     custodians: manifest.madeFor,
     copies: copies.map(({ offDisk, region }) => ({ offDisk, ...omitUndefined({ region }) })),

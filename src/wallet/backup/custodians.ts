@@ -2,7 +2,7 @@ import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/
 import { QuorateError } from '../../core/errors.ts';
 
 /** @throws QuorateError `policy` when a person or a key serves the backups of two nodes. */
-export function assertSeparateCustodians(
+export function assertNoSharedCustodians(
   wallet: string,
   nodes: Readonly<Record<string, { readonly backup?: WalletBackupConfig | undefined }>>,
 ): void {

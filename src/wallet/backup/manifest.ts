@@ -4,7 +4,7 @@ import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
-import { hashEpochStatementText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
+import { sha256OfText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
 import {
   type ShareEpochState,
   isSignedByNode,
@@ -70,7 +70,7 @@ export function renderBackupManifest(manifest: BackupManifest): string {
 export function parseBackupManifest(text: string, signature: string): SignedBackupManifest {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), manifestSchema), text);
   if (!result.success) throw invalidBackupError(`${BACKUP_MANIFEST_FILE} is corrupt, or is not a backup manifest`);
-  return { manifest: result.output, text, signature: signature.trim(), hash: hashEpochStatementText(text) };
+  return { manifest: result.output, text, signature: signature.trim(), hash: sha256OfText(text) };
 }
 
 /** @throws QuorateError `file-missing` for a folder without a manifest, `backup-invalid`. */

@@ -36,7 +36,7 @@ export async function createPassphrasePieceReceiver(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
   const unsigned = { nonce: randomUUID(), recipient: opener.key };
-  const { signature } = await signNodeStatement(FORMAT, requestText(unsigned, backup), node.name, node.keys.signer);
+  const { signature } = await signNodeStatement(FORMAT, serialiseRequest(unsigned, backup), node.name, node.keys.signer);
   const open = async ({ enc, ciphertext }: EncryptedPiece): Promise<Secret> => {
     const sealed = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
     const bytes = await opener.open(sealed, INFO, new TextEncoder().encode(unsigned.nonce));
@@ -59,7 +59,7 @@ export function verifyPassphrasePieceRequest(
   request: PassphrasePieceRequest,
 ): void {
   const { node } = backup.manifest.header;
-  const signed = { node, text: requestText(request, backup), signature: request.signature };
+  const signed = { node, text: serialiseRequest(request, backup), signature: request.signature };
   if (isStatementSignedWithKey(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
@@ -80,7 +80,7 @@ export async function encryptPassphrasePiece(
   return { enc: Buffer.from(enc).toString('base64'), ciphertext: Buffer.from(ciphertext).toString('base64') };
 }
 
-function requestText(
+function serialiseRequest(
   { nonce, recipient }: Omit<PassphrasePieceRequest, 'signature'>,
   { hash }: SignedBackupManifest,
 ): string {

@@ -5,7 +5,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { BackupPlan, BackupCopy } from '../backup/copies.ts';
-import { assertSeparateCustodians } from '../backup/custodians.ts';
+import { assertNoSharedCustodians } from '../backup/custodians.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { createExternalShareVerifier } from './external-share-verifier.ts';
 import {
@@ -92,7 +92,7 @@ export async function loadBackupPlan(
       hint: 'Add "backup:" with a threshold and custodians to the node; see docs/wallet-backup.md.',
     });
   }
-  assertSeparateCustodians(known.wallet.name, known.config.nodes);
+  assertNoSharedCustodians(known.wallet.name, known.config.nodes);
   const base = (await context.config())?.folder ?? context.cwd;
   const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
   return {

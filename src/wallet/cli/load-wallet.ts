@@ -11,7 +11,7 @@ import { logInToCluster } from '../../cli/log-in.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { Wallet } from '../shares/share-version-state.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { createUnavailableSigner } from '../shares/signing.ts';
+import { createMissingKeySigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 
 /** A wallet, with the settings needed to reach its nodes' KV stores. */
@@ -27,7 +27,7 @@ export interface WalletWithConfig {
    * Returns the groups of nodes that share a cluster, according to the configuration and the cluster IDs in `ids`.
    * @throws QuorateError `policy` if there are any, unless `accept-shared-root` is set.
    */
-  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => NodesSharingClusters;
+  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => SameClusterNodeGroups;
 }
 
 /** The location of a node's share, and the settings to connect to it. */
@@ -170,13 +170,13 @@ export async function openNodeKeys(
 ): Promise<OpenedNodeKeys> {
   const name = resolveNodeName(context, values.node);
   const home = resolveMpcNodeHomeFolder(context, values.home);
-  const { openFileNodeKeys, openNodeStateFile } = await import('../shares/node-key-files.ts');
+  const { openNodeKeyFiles, openNodeStateFile } = await import('../shares/node-key-files.ts');
   const token = await readNodeHsmToken(home);
   const held =
     token === undefined ? undefined : await openNodeHsmSession(context, token, values).catch(withLostTokenHint);
   const keys =
     held === undefined
-      ? await openFileNodeKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
+      ? await openNodeKeyFiles(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
       : await (await import('../shares/hsm-keys.ts')).openHsmNodeKeys(held.session, known.wallet.name);
   const opened = { name, state: openNodeStateFile(home, known.wallet.name), keys, close: () => held?.close() };
   const { key } = keys.signer;
@@ -184,7 +184,7 @@ export async function openNodeKeys(
   if (absent === undefined) return opened;
   const isOtherNode = [...known.wallet.nodes.values()].includes(key);
   if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
-  return { ...opened, keys: { ...keys, signer: createUnavailableSigner(absent) } };
+  return { ...opened, keys: { ...keys, signer: createMissingKeySigner(absent) } };
 }
 
 function withLostTokenHint(error: unknown): never {
@@ -244,7 +244,7 @@ export async function connectToNodeKvStore(
 type Clusters = Readonly<Record<string, ClusterConfig>>;
 
 /** Groups of nodes that share a cluster, whose root token can read all their KV stores. */
-export type NodesSharingClusters = readonly (readonly string[])[];
+export type SameClusterNodeGroups = readonly (readonly string[])[];
 
 /**
  * Returns the groups of nodes that share a cluster. Clusters with a common address or ID are the same, whatever their
@@ -254,7 +254,7 @@ function findSharedClusters(
   { nodes }: WalletConfig,
   clusters: Clusters,
   live: ReadonlyMap<string, string> = new Map(),
-): NodesSharingClusters {
+): SameClusterNodeGroups {
   const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
   for (const [node, { cluster }] of Object.entries(nodes)) {
     const described = clusters[cluster];
@@ -276,7 +276,7 @@ function findSharedClusters(
 }
 
 /** @throws QuorateError `policy` if nodes share a cluster, unless `accepted`. */
-function assertSeparateClusters(wallet: string, shared: NodesSharingClusters, accepted: boolean): void {
+function assertSeparateClusters(wallet: string, shared: SameClusterNodeGroups, accepted: boolean): void {
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
@@ -300,6 +300,6 @@ function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, c
   }
 }
 
-export function formatSharedClusterWarnings(shared: NodesSharingClusters): string[] {
+export function formatSharedClusterWarnings(shared: SameClusterNodeGroups): string[] {
   return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their KV stores`);
 }

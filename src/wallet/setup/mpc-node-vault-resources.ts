@@ -54,7 +54,7 @@ export function buildMpcNodeVaultResources(
     createVaultResource(getAclPolicyPath(getOperatorPolicyName(wallet, node)), {
       policy: renderOperatorPolicy(mount, wallet),
     }),
-    ...roleResources(wallet, node, described, certificate),
+    ...buildRoleResources(wallet, node, described, certificate),
   ];
 }
 
@@ -75,8 +75,8 @@ export function getManagedMpcNodeAuthRole(
   return { role, mount, path: getAuthRolePath({ method: role.method, mount, name }) };
 }
 
-/** Checks for the token settings that `roleResources` gives every role. Roles have no field that names their creator. */
-export function hasGeneratedRoleSettings(role: ResponseFields): boolean {
+/** Checks for the token settings that `buildRoleResources` gives every role. Roles have no field that names their creator. */
+export function matchesSetupRoleSettings(role: ResponseFields): boolean {
   const policies = role['token_policies'];
   return (
     Array.isArray(policies) &&
@@ -87,7 +87,7 @@ export function hasGeneratedRoleSettings(role: ResponseFields): boolean {
   );
 }
 
-function roleResources(
+function buildRoleResources(
   wallet: string,
   node: string,
   described: SetupNode,

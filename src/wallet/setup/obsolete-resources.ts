@@ -12,7 +12,7 @@ import {
   readAuthRoles,
 } from '../../vault/setup/stale-resources.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
-import { hasGeneratedRoleSettings, getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
+import { matchesSetupRoleSettings, getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
 import {
   identifyWalletPolicy,
   getNodePolicyName,
@@ -93,7 +93,7 @@ export async function findObsoleteNodeResources(
     };
     let isInUse = false;
     for (const role of roles.filter((one) => grantsPolicy(one, name))) {
-      const isFromSetup = isGenerated && hasGeneratedRoleSettings(role.settings);
+      const isFromSetup = isGenerated && matchesSetupRoleSettings(role.settings);
       // After a rename, a node's manually created role still grants the policy with the old name.
       const users = owner === undefined ? nodes : [owner];
       if (users.some(({ config }) => logsInWith(config, role.path))) {

@@ -4,14 +4,14 @@ import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
   serialiseCommonShareFields,
   type ShareEpochState,
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
   getLastSignedEpoch,
-  signAndPublishEpochStatement,
+  publishSignedStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
@@ -78,7 +78,7 @@ export async function abandonShareRefresh(
     );
   }
   if (signed > epoch) throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
-  const open = findApprovedUnfinishedRefresh(node.name, state, view);
+  const open = findPendingSignedEpoch(node.name, state, view);
   if (open !== undefined)
     throw shareRefreshConflictError(
       wallet,
@@ -89,7 +89,7 @@ export async function abandonShareRefresh(
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
   }
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'abandoned',
     serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch }),
@@ -99,7 +99,7 @@ export async function abandonShareRefresh(
 
 /** Reports whether a node at epoch `committed` can no longer commit `one`, even if it has already signed it. */
 export function isRefreshBlockedForNode(one: ShareEpochState, node: string, committed: number): boolean {
-  return isRefreshAbandonedOrContradicted(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
+  return hasRefreshFailed(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
 }
 
 /**
@@ -117,7 +117,7 @@ export async function discardFailedShareRefreshes(
   const current = view.epochs.get(view.committed);
   const previous = current?.previous ?? 0;
   const signed = getLastSignedEpoch(state);
-  const open = findApprovedUnfinishedRefresh(node.name, state, view);
+  const open = findPendingSignedEpoch(node.name, state, view);
   for (const epoch of await listStoredShareVersions(node)) {
     if (epoch === view.committed || epoch <= previous) continue;
     const known = view.epochs.get(epoch);
@@ -144,25 +144,25 @@ export async function discardFailedShareRefreshes(
 /** Reports whether the node has staged the share of this run again, under a later epoch. */
 function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
-  if (header === undefined || !identifiesMpcProtocolRun(header)) return false;
+  if (header === undefined || !hasRunIdentity(header)) return false;
   return [...epochs.values()].some((later) => {
     const again = later.staged.get(node)?.header;
     return (
       later.epoch > epoch &&
       again !== undefined &&
-      !isRefreshAbandonedOrContradicted(later) &&
+      !hasRefreshFailed(later) &&
       serialiseCommonShareFields(again) === serialiseCommonShareFields(header)
     );
   });
 }
 
 /** Reports whether a header identifies its MPC protocol run. If not, the shares of two runs are indistinguishable. */
-export function identifiesMpcProtocolRun({ run, from, scheme }: ShareHeader): boolean {
+export function hasRunIdentity({ run, from, scheme }: ShareHeader): boolean {
   return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 
 /** Returns the epoch whose commit record this node has signed, if that epoch can still be committed. */
-export function findApprovedUnfinishedRefresh(
+export function findPendingSignedEpoch(
   node: string,
   { committed, decided }: MpcNodeLocalState,
   view: WalletState,

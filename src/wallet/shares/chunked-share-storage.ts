@@ -3,7 +3,7 @@ import { mapConcurrent } from '../../core/map-concurrent.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
-import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import { sha256OfText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   parseNodeStatement,
   type SignedNodeStatement,
@@ -30,7 +30,7 @@ export type StoredShareEnvelope = v.InferOutput<typeof storedShareEnvelopeSchema
 
 const partSchema = v.strictObject({ part: v.string() });
 
-export class ChunkedShareEnvelopeStore {
+export class LargeShareStore {
   readonly #session: PeerSession;
   readonly #mount: string;
   readonly #wallet: string;
@@ -52,7 +52,7 @@ export class ChunkedShareEnvelopeStore {
       text: serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }),
       parts,
     };
-    await mapConcurrent([...partNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
+    await mapConcurrent([...listPartNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
       const entry = { part: ciphertext.slice(number * PART_CHARACTERS, (number + 1) * PART_CHARACTERS) };
       const change = (data: unknown): object | undefined => (readPart(data) === entry.part ? undefined : entry);
       return updateKvV2Entry(this.#session, this.#place(name), change, this.#signal);
@@ -63,7 +63,7 @@ export class ChunkedShareEnvelopeStore {
   /** Reassembles an envelope, or returns undefined if a part is missing. The signature covers the parts. */
   async read(stored: StoredShareEnvelope): Promise<SignedNodeStatement | undefined> {
     if (stored.parts === undefined) return stored;
-    const parts = await mapConcurrent(partNames(stored), CONCURRENT_PARTS, async (name) =>
+    const parts = await mapConcurrent(listPartNames(stored), CONCURRENT_PARTS, async (name) =>
       readPart((await readKvV2Entry(this.#session, this.#place(name), this.#signal)).data),
     );
     if (parts.includes(undefined)) return undefined;
@@ -77,7 +77,7 @@ export class ChunkedShareEnvelopeStore {
   /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, including those of interrupted writes. */
   async deleteUnused(epoch: number, kept: readonly StoredShareEnvelope[]): Promise<void> {
     const folder = `${this.#mount}/metadata/${this.#wallet}/parts`;
-    const needed = new Set(kept.flatMap(partNames));
+    const needed = new Set(kept.flatMap(listPartNames));
     const options = { signal: this.#signal };
     try {
       const unused = (await this.#session.list(`${folder}/`, options)).filter(
@@ -102,9 +102,9 @@ export class ChunkedShareEnvelopeStore {
 /**
  * Returns the parts' names. They are unique to the envelope, so a retry never overwrites an earlier attempt's parts.
  */
-function partNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
+function listPartNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
   if (parts === 0) return [];
-  const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashEpochStatementText(text).slice(0, 16)}`;
+  const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${sha256OfText(text).slice(0, 16)}`;
   return Array.from({ length: parts }, (_, number) => `${prefix}-${number + 1}`);
 }
 

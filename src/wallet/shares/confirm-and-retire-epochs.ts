@@ -6,15 +6,15 @@ import {
   listNodesKeepingPreviousShare,
   listNodesWithLostShare,
   listNodesWithoutBackup,
-  publishRefreshConfirmation,
+  publishNewSharesConfirmed,
   listUnconfirmedNodes,
 } from './refresh-confirmation-checks.ts';
-import { hashEpochStatementText, type ShareHeader } from './envelope.ts';
+import { sha256OfText, type ShareHeader } from './envelope.ts';
 import {
   SHARE_BACKED_UP_STATEMENT_FORMAT,
   type BackupReport,
   type ShareEpochState,
-  type RefreshConfirmationEvidence,
+  type ShareValidityEvidence,
   EPOCH_RETIRED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
@@ -22,7 +22,7 @@ import {
 import {
   readCommittedEpoch,
   shareRefreshConflictError,
-  signAndPublishEpochStatement,
+  publishSignedStatement,
   requireNodeState,
 } from './node-state.ts';
 import {
@@ -38,7 +38,7 @@ import { isSamePublicKey } from './wallet-public-key-check.ts';
 /** An operator's input: a test signature in hexadecimal, or the decision to confirm without one. */
 export type TestSignatureOrManualConfirmation =
   | { readonly signature: string }
-  | Extract<RefreshConfirmationEvidence, { type: 'decision' }>;
+  | Extract<ShareValidityEvidence, { type: 'decision' }>;
 
 /**
  * Confirms the committed epoch for this node.
@@ -50,7 +50,7 @@ export function confirmEpoch(
   node: MpcNode,
   offered: TestSignatureOrManualConfirmation,
   epoch?: number,
-): Promise<{ readonly epoch: number; readonly evidence: RefreshConfirmationEvidence }> {
+): Promise<{ readonly epoch: number; readonly evidence: ShareValidityEvidence }> {
   return node.state.exclusively(async () => {
     const { current } = await readCommittedEpoch(wallet, node);
     if (epoch !== undefined && epoch !== current.epoch) {
@@ -72,7 +72,7 @@ export function confirmEpoch(
       );
     }
     await readVerifiedShareHeader(wallet, node, current);
-    await publishRefreshConfirmation(wallet, node, current, evidence);
+    await publishNewSharesConfirmed(wallet, node, current, evidence);
     return { epoch: current.epoch, evidence };
   });
 }
@@ -92,7 +92,7 @@ export async function confirmEpochAutomatically(
   const type = await verifyStoredShare(wallet, node, current);
   if (type === undefined) return false;
   await readVerifiedShareHeader(wallet, node, current);
-  await publishRefreshConfirmation(wallet, node, current, { type });
+  await publishNewSharesConfirmed(wallet, node, current, { type });
   return true;
 }
 
@@ -122,11 +122,11 @@ async function checkSignature(
   node: MpcNode,
   current: ShareEpochState,
   signature: string,
-): Promise<RefreshConfirmationEvidence> {
+): Promise<ShareValidityEvidence> {
   const header = await readVerifiedShareHeader(wallet, node, current);
   const key = await findWalletKey(wallet, node, header);
-  const { findValidSignatureAlgorithm } = await import('./test-signature.ts');
-  const algorithm = findValidSignatureAlgorithm(signature, computeTestSignatureChallenge(current), key);
+  const { findAlgorithmThatVerifies } = await import('./test-signature.ts');
+  const algorithm = findAlgorithmThatVerifies(signature, computeTestSignatureChallenge(current), key);
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
@@ -148,7 +148,7 @@ async function checkSignature(
 async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: string): Promise<void> {
   const state = await requireNodeState(node);
   const { booted, early = [] } = state;
-  const hash = hashEpochStatementText(signature);
+  const hash = sha256OfText(signature);
   if (booted === epoch && !early.includes(hash)) return;
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
@@ -176,7 +176,7 @@ async function findWalletKey(
 }
 
 export async function publishBackupReport(node: MpcNode, report: BackupReport): Promise<void> {
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'backed-up',
     serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report),
@@ -204,7 +204,7 @@ export async function retireEarlierEpochs(
   if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
   for (const epoch of older) await destroyShareVersion(node, epoch);
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'retired',
     serialiseNodeStatement(EPOCH_RETIRED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: previous }),

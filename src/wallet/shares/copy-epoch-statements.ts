@@ -4,7 +4,7 @@ import {
   computeWalletState,
   type Wallet,
 } from './share-version-state.ts';
-import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
+import { mergeSignedStatements, countMissingSignedStatements } from './merge-epoch-statements.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
 
 /** An operator's connection to one node's KV store, or the error if connecting failed. */
@@ -15,7 +15,7 @@ export interface MpcNodeKvStoreConnection {
 }
 
 /** The merged statements of all KV stores that could be read. */
-export interface CollectedEpochStatements {
+export interface CollectedSignedStatements {
   readonly statements: readonly PublishedEpochStatement[];
   /** The statements in each store that was read, by node. */
   readonly lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
@@ -25,10 +25,10 @@ export interface CollectedEpochStatements {
 }
 
 /** Reads and merges the statements of all KV stores. They contain no secrets. */
-export async function collectEpochStatements(
+export async function collectSignedStatements(
   wallet: Wallet,
   reached: readonly MpcNodeKvStoreConnection[],
-): Promise<CollectedEpochStatements> {
+): Promise<CollectedSignedStatements> {
   const faults = new Map<string, Error>();
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
   await Promise.all(
@@ -44,7 +44,7 @@ export async function collectEpochStatements(
       }
     }),
   );
-  const statements = mergeVerifiedEpochStatements(wallet, ...lists.values());
+  const statements = mergeSignedStatements(wallet, ...lists.values());
   const lacks = new Map(
     reached.map(({ node }) => {
       const list = lists.get(node);
@@ -52,7 +52,7 @@ export async function collectEpochStatements(
         node,
         list === undefined
           ? undefined
-          : countMissingEpochStatements(wallet, list, selectEpochStatementsToCopy(node, statements)),
+          : countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, statements)),
       ];
     }),
   );
@@ -63,7 +63,7 @@ export async function collectEpochStatements(
  * Returns the statements to copy into a node's KV store. Excludes the node's own acknowledgements: the node republishes
  * them after reading its share, and until then their absence reveals a rolled-back store.
  */
-export function selectEpochStatementsToCopy(
+export function selectSignedStatementsToCopy(
   node: string,
   statements: readonly PublishedEpochStatement[],
 ): readonly PublishedEpochStatement[] {
@@ -80,7 +80,7 @@ export interface NodeKvStoreAnomalies {
 
 export function findKvStoreAnomalies(
   wallet: Wallet,
-  { statements, lists }: Pick<CollectedEpochStatements, 'statements' | 'lists'>,
+  { statements, lists }: Pick<CollectedSignedStatements, 'statements' | 'lists'>,
 ): NodeKvStoreAnomalies {
   const { epochs, committed } = computeWalletState(wallet, statements);
   const isOwnAcknowledgement = (node: string) => (one: PublishedEpochStatement) =>
@@ -102,12 +102,12 @@ export function findKvStoreAnomalies(
  * Copies to each KV store the statements that it lacks.
  * @param check may throw to prevent the copy.
  */
-export async function copyEpochStatementsBetweenStores(
+export async function syncSignedStatements(
   wallet: Wallet,
   reached: readonly MpcNodeKvStoreConnection[],
   check?: (statements: readonly PublishedEpochStatement[]) => Promise<void>,
-): Promise<CollectedEpochStatements & { readonly carried: number }> {
-  const gathered = await collectEpochStatements(wallet, reached);
+): Promise<CollectedSignedStatements & { readonly carried: number }> {
+  const gathered = await collectSignedStatements(wallet, reached);
   await check?.(gathered.statements);
   const faults = new Map(gathered.faults);
   let carried = 0;
@@ -116,7 +116,7 @@ export async function copyEpochStatementsBetweenStores(
       const lacks = gathered.lacks.get(node) ?? 0;
       if (store === undefined || faults.has(node) || lacks === 0) return;
       try {
-        await store.publish(selectEpochStatementsToCopy(node, gathered.statements));
+        await store.publish(selectSignedStatementsToCopy(node, gathered.statements));
         carried += lacks;
       } catch (error) {
         faults.set(node, error instanceof Error ? error : new Error(`cannot write to ${node}'s KV store`));

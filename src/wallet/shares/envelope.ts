@@ -14,7 +14,7 @@ import {
 
 /** A secret sharing scheme's name. Schemes that quorate cannot verify are left to a verifier program. */
 export const sharingSchemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
-export const protocolRunIdSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
+export const mpcRunIdSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
 export const curvePointSchema = v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/));
 export const MAX_COMMITMENT_POINTS = 255;
 
@@ -49,7 +49,7 @@ export const shareHeaderSchema = v.strictObject({
   /** The scheme's public commitment, the same for all nodes of an epoch: points in hexadecimal, constant term first. */
   commitment: v.pipe(v.array(curvePointSchema), v.maxLength(MAX_COMMITMENT_POINTS)),
   /** The run of the MPC protocol that produced the share, the same on all nodes. */
-  run: v.exactOptional(protocolRunIdSchema),
+  run: v.exactOptional(mpcRunIdSchema),
   /** In a revert, the earlier epoch from which this share was taken. */
   from: v.exactOptional(epochSchema),
   hash: statementHashSchema,
@@ -111,12 +111,12 @@ export async function encryptShareEnvelope(
  */
 export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader, key: string): Promise<string> {
   assertShareMatchesHeaderHash(salted, header);
-  const { enc, ciphertext } = await hpkeEncrypt(key, salted, INFO, headerBytes(header));
+  const { enc, ciphertext } = await hpkeEncrypt(key, salted, INFO, serialiseHeader(header));
   return serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, {
     header,
     key,
-    enc: base64(enc),
-    ciphertext: base64(ciphertext),
+    enc: encodeBase64(enc),
+    ciphertext: encodeBase64(ciphertext),
   });
 }
 
@@ -132,8 +132,8 @@ export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: 
       hint: `Check that this is the right MPC node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
     });
   }
-  const sealed = { enc: bytes(enc), ciphertext: bytes(ciphertext) };
-  const salted = await opener.open(sealed, INFO, headerBytes(header));
+  const sealed = { enc: decodeBase64(enc), ciphertext: decodeBase64(ciphertext) };
+  const salted = await opener.open(sealed, INFO, serialiseHeader(header));
   try {
     assertShareMatchesHeaderHash(salted, header);
     return salted;
@@ -157,7 +157,7 @@ export function assertShareMatchesHeaderHash(salted: Uint8Array, header: ShareHe
 }
 
 /** Returns the hexadecimal SHA-256 of a statement's text, by which other statements refer to it. */
-export function hashEpochStatementText(text: string): string {
+export function sha256OfText(text: string): string {
   return createHash('sha256').update(text, 'utf8').digest('hex');
 }
 
@@ -165,16 +165,16 @@ export function sha256(data: Uint8Array): string {
   return createHash('sha256').update(data).digest('hex');
 }
 
-function headerBytes(header: ShareHeader): Uint8Array {
+function serialiseHeader(header: ShareHeader): Uint8Array {
   return new TextEncoder().encode(
     serialiseNodeStatement({ format: SHARE_ENVELOPE_FORMAT.format, schema: shareHeaderSchema }, header),
   );
 }
 
-function base64(data: Uint8Array): string {
+function encodeBase64(data: Uint8Array): string {
   return Buffer.from(data).toString('base64');
 }
 
-function bytes(text: string): Uint8Array {
+function decodeBase64(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, 'base64'));
 }

@@ -5,7 +5,7 @@ import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isTmpfs, SHARED_MEMORY_FOLDER } from '../../core/platform/memory.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { DecryptedBootShare } from './load-shares-at-boot.ts';
+import type { LoadedKeyShare } from './load-shares-at-boot.ts';
 
 /** The descriptor on which the program finds its shares. */
 const SHARES_DESCRIPTOR = 3;
@@ -18,7 +18,7 @@ const SHARES_DESCRIPTOR = 3;
 export function serialiseSharesForNodeProgram(
   wallet: string,
   node: string,
-  shares: readonly DecryptedBootShare[],
+  shares: readonly LoadedKeyShare[],
   tls?: Secret,
 ): Uint8Array {
   const parts: Uint8Array[] = [];
@@ -48,7 +48,7 @@ export function serialiseSharesForNodeProgram(
  * Resolves a program's name to its file, searching PATH if the name has no slash.
  * @throws QuorateError `program-missing`, with the exit status of env(1): 127, or 126 if it is not executable.
  */
-export function findNodeProgram(name: string, path: string): string {
+export function findMpcProgram(name: string, path: string): string {
   const candidates = name.includes('/') ? [name] : path.split(delimiter).map((folder) => join(folder, name));
   const there = candidates.filter((file) => existsSync(file));
   for (const file of there) {
@@ -112,7 +112,7 @@ export function execWithShares(
     } finally {
       unlinkSync(path);
     }
-    writeWhole(writing, bytes);
+    writeAll(writing, bytes);
     closeSync(writing);
   } finally {
     bytes.fill(0);
@@ -149,12 +149,12 @@ export function assertFolderOnTmpfs(folder: string): void {
   }
 }
 
-function writeWhole(descriptor: number, bytes: Uint8Array): void {
+function writeAll(descriptor: number, bytes: Uint8Array): void {
   let written = 0;
   while (written < bytes.length) written += writeSync(descriptor, bytes, written, bytes.length - written);
 }
 
-const ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
+const BASE64_ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 
 /** Encodes base64 without an intermediate string, which could not be wiped. */
 export function encodeBase64Bytes(data: Uint8Array): Uint8Array {
@@ -162,7 +162,7 @@ export function encodeBase64Bytes(data: Uint8Array): Uint8Array {
   for (let at = 0, to = 0; at < data.length; at += 3, to += 4) {
     const left = data.length - at;
     const bits = ((data[at] ?? 0) << 16) | ((data[at + 1] ?? 0) << 8) | (data[at + 2] ?? 0);
-    for (let k = 0; k <= Math.min(left, 3); k += 1) out[to + k] = ALPHABET[(bits >> (18 - 6 * k)) & 63] ?? 0;
+    for (let k = 0; k <= Math.min(left, 3); k += 1) out[to + k] = BASE64_ALPHABET[(bits >> (18 - 6 * k)) & 63] ?? 0;
   }
   return out;
 }

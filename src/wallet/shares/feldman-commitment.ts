@@ -24,7 +24,7 @@ export async function verifyShareCommitment(
     header.scheme === 'feldman-secp256k1'
       ? matchesCommitment((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header, share, 'big')
       : matchesCommitment((await import('@noble/curves/ed25519.js')).ed25519.Point, header, share, 'little');
-  if (!fits) throw mismatch('the share does not match the public commitment (Feldman VSS)');
+  if (!fits) throw commitmentMismatchError('the share does not match the public commitment (Feldman VSS)');
   return 'checked';
 }
 
@@ -68,30 +68,30 @@ function matchesCommitment<P extends Point<P>>(
   share: Uint8Array,
   order: 'big' | 'little',
 ): boolean {
-  const points = pointsOf(curve, header);
-  const scalar = scalarOf(share, order);
+  const points = parseCommitmentPoints(curve, header);
+  const scalar = parseScalar(share, order);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
     throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
       hint: `The share must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
     });
   }
-  return curve.BASE.multiply(scalar).equals(publicShare(curve, points, header.index));
+  return curve.BASE.multiply(scalar).equals(computePublicShare(curve, points, header.index));
 }
 
 function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: PublicShareData): string {
-  const points = pointsOf(curve, header);
+  const points = parseCommitmentPoints(curve, header);
   const [key] = points;
-  if (key === undefined || key.equals(curve.ZERO) || publicShare(curve, points, header.index).equals(curve.ZERO)) {
-    throw mismatch(
+  if (key === undefined || key.equals(curve.ZERO) || computePublicShare(curve, points, header.index).equals(curve.ZERO)) {
+    throw commitmentMismatchError(
       "the key share's public commitment (its verification data) is invalid: it implies that the key or the share is zero",
     );
   }
   return key.toHex();
 }
 
-function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: PublicShareData): readonly P[] {
+function parseCommitmentPoints<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: PublicShareData): readonly P[] {
   if (commitment.length !== threshold) {
-    throw mismatch(
+    throw commitmentMismatchError(
       `a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`,
     );
   }
@@ -103,14 +103,14 @@ function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }
       return point;
     });
   } catch {
-    throw mismatch(
+    throw commitmentMismatchError(
       "the key share's public commitment (its verification data) contains a value that is not a valid curve point",
     );
   }
 }
 
 /** Evaluates the commitment at `index` by Horner's rule. */
-function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: ShareHeader['index']): P {
+function computePublicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: ShareHeader['index']): P {
   if (BigInt(index) === 0n || BigInt(index) >= curve.Fn.ORDER) {
     throw new QuorateError(
       'commitment-mismatch',
@@ -126,7 +126,7 @@ function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], 
   );
 }
 
-function scalarOf(share: Uint8Array, order: 'big' | 'little'): bigint | undefined {
+function parseScalar(share: Uint8Array, order: 'big' | 'little'): bigint | undefined {
   if (share.length !== 32) return undefined;
   const bytes = Uint8Array.from(share); // slice() of a Buffer would be a view, and the caller's share wiped below
   if (order === 'little') bytes.reverse();
@@ -138,7 +138,7 @@ function scalarOf(share: Uint8Array, order: 'big' | 'little'): bigint | undefine
   }
 }
 
-function mismatch(what: string): QuorateError {
+function commitmentMismatchError(what: string): QuorateError {
   return new QuorateError('commitment-mismatch', what, {
     hint: 'Do not use these shares: the MPC protocol produced inconsistent ones. Run the refresh again on all nodes.',
   });

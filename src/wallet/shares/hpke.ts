@@ -53,10 +53,10 @@ export async function hpkeEncrypt(
   aad: Uint8Array,
 ): Promise<HpkeCiphertext> {
   const parsed = parseRawPublicKey(key, RAW_KEY_BYTES);
-  if (parsed === undefined) throw unusable();
+  if (parsed === undefined) throw unusableKeyError();
   const suite = new hpke.CipherSuite(KEM[parsed.scheme], hpke.KDF_HKDF_SHA256, hpke.AEAD_AES_256_GCM);
   const recipient = await suite.DeserializePublicKey(parsed.raw).catch(() => {
-    throw unusable();
+    throw unusableKeyError();
   });
   const { encapsulatedSecret, ciphertext } = await suite.Seal(recipient, plaintext, { info, aad });
   return { enc: encapsulatedSecret, ciphertext };
@@ -71,9 +71,9 @@ export function createDecryptorFromPem(pem: string): HpkeDecryptor {
   try {
     privateKey = createPrivateKey(pem);
   } catch {
-    throw unusable();
+    throw unusableKeyError();
   }
-  const scheme = schemeOf(privateKey);
+  const scheme = getKeyScheme(privateKey);
   const spki = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
   const head = spki.subarray(0, -RAW_KEY_BYTES[scheme]);
   return createDecryptor(scheme, spki.subarray(head.length), (enc) => {
@@ -104,7 +104,7 @@ function createDecryptor(
     key: formatRawPublicKey(scheme, publicKey),
     open: async ({ enc, ciphertext }, info, aad) => {
       const secrets: Uint8Array[] = [];
-      const suite = openingSuite(scheme, publicKey, secretWith, secrets);
+      const suite = createDecryptionSuite(scheme, publicKey, secretWith, secrets);
       try {
         const elsewhere = { algorithm: { name: scheme }, extractable: false, type: 'private' };
         return await suite.Open(elsewhere, enc, ciphertext, { info, aad });
@@ -125,7 +125,7 @@ function createDecryptor(
  * WebCrypto, takes longer to start than all of a node's boot checks. Intermediate values are added to `secrets`, for
  * the caller to wipe.
  */
-function openingSuite(
+function createDecryptionSuite(
   scheme: EncryptionScheme,
   publicKey: Uint8Array,
   secretWith: (enc: Uint8Array) => Promise<Uint8Array>,
@@ -179,13 +179,13 @@ function openGcm(key: Uint8Array, nonce: Uint8Array, aad: Uint8Array, sealed: Ui
   }
 }
 
-function schemeOf(key: KeyObject): EncryptionScheme {
+function getKeyScheme(key: KeyObject): EncryptionScheme {
   if (key.asymmetricKeyType === 'x25519') return 'x25519';
   if (key.asymmetricKeyType === 'ec' && key.asymmetricKeyDetails?.namedCurve === 'prime256v1') return 'p256';
-  throw unusable();
+  throw unusableKeyError();
 }
 
-function unusable(): QuorateError {
+function unusableKeyError(): QuorateError {
   return new QuorateError('key-unusable', 'the encryption key is invalid or of an unsupported type', {
     hint: 'Use an X25519 or P-256 key, written as "x25519:" or "p256:" and base64.',
   });

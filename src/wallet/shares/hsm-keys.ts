@@ -5,7 +5,7 @@ import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts
 import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
 import type { MpcNodeKeys } from './mpc-node-types.ts';
 import { formatRawPublicKey } from './public-key.ts';
-import { createUnavailableSigner, type NodeSigner } from './signing.ts';
+import { createMissingKeySigner, type NodeSigner } from './signing.ts';
 
 /** A logged-in session with the node's HSM token. Creating and destroying keys needs a read-write session. */
 type TokenSession = Pick<
@@ -14,8 +14,8 @@ type TokenSession = Pick<
 >;
 
 const SIGNING_KEY_LABEL = 'quorate-node-signing';
-const labelOf = (wallet: string, epoch: number): string => `quorate-${wallet}-epoch-${epoch}`;
-const idOf = (label: string): Uint8Array => createHash('sha256').update(label).digest().subarray(0, 20);
+const formatKeyLabel = (wallet: string, epoch: number): string => `quorate-${wallet}-epoch-${epoch}`;
+const deriveKeyId = (label: string): Uint8Array => createHash('sha256').update(label).digest().subarray(0, 20);
 
 /**
  * Generates the signing key on the token, unless it exists.
@@ -24,9 +24,9 @@ const idOf = (label: string): Uint8Array => createHash('sha256').update(label).d
 export async function ensureHsmSigningKey(
   session: TokenSession,
 ): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
-  const made = (await find(session, SIGNING_KEY_LABEL, 'sign')) === undefined;
-  if (made) await session.generateP256({ label: SIGNING_KEY_LABEL, id: idOf(SIGNING_KEY_LABEL) }, 'sign');
-  const signer = await signerOf(session);
+  const made = (await findKeyPair(session, SIGNING_KEY_LABEL, 'sign')) === undefined;
+  if (made) await session.generateP256({ label: SIGNING_KEY_LABEL, id: deriveKeyId(SIGNING_KEY_LABEL) }, 'sign');
+  const signer = await openHsmSigner(session);
   if (signer.absent !== undefined) throw signer.absent;
   return { signer, made };
 }
@@ -42,17 +42,17 @@ export async function hasHsmShareEncryptionKeys(session: TokenSession, wallet: s
  */
 export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<MpcNodeKeys> {
   const opener = async (epoch: number): Promise<HpkeDecryptor | undefined> => {
-    const found = await find(session, labelOf(wallet, epoch), 'derive');
+    const found = await findKeyPair(session, formatKeyLabel(wallet, epoch), 'derive');
     if (found === undefined) return undefined;
     return createHsmDecryptor(found.point, (point) => session.deriveP256(found.key, point));
   };
   return {
-    signer: await signerOf(session),
+    signer: await openHsmSigner(session),
     opener,
     make: async (epoch) => {
-      const label = labelOf(wallet, epoch);
-      if ((await find(session, label, 'derive')) === undefined) {
-        await session.generateP256({ label, id: idOf(label) }, 'derive');
+      const label = formatKeyLabel(wallet, epoch);
+      if ((await findKeyPair(session, label, 'derive')) === undefined) {
+        await session.generateP256({ label, id: deriveKeyId(label) }, 'derive');
       }
       const made = await opener(epoch);
       if (made === undefined)
@@ -60,7 +60,7 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
       return made.key;
     },
     epochs: async () => {
-      const start = labelOf(wallet, 0).slice(0, -1);
+      const start = formatKeyLabel(wallet, 0).slice(0, -1);
       const keys = await session.findKeys({ class: 'private', type: 'EC' });
       const numbers = keys.filter(({ label }) => label.startsWith(start)).map(({ label }) => label.slice(start.length));
       return numbers.filter((number) => /^[1-9]\d*$/.test(number)).map(Number);
@@ -68,7 +68,7 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
     destroy: async (epoch) => {
       // Destroy the private key first, so that an interruption leaves nothing that can decrypt.
       for (const wanted of ['private', 'public'] as const) {
-        for (const key of await session.findKeys({ label: labelOf(wallet, epoch), class: wanted })) {
+        for (const key of await session.findKeys({ label: formatKeyLabel(wallet, epoch), class: wanted })) {
           await session.destroyKey(key);
         }
       }
@@ -76,10 +76,10 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
   };
 }
 
-async function signerOf(session: TokenSession): Promise<NodeSigner> {
-  const found = await find(session, SIGNING_KEY_LABEL, 'sign');
+async function openHsmSigner(session: TokenSession): Promise<NodeSigner> {
+  const found = await findKeyPair(session, SIGNING_KEY_LABEL, 'sign');
   if (found === undefined) {
-    return createUnavailableSigner(
+    return createMissingKeySigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
           'On a new MPC node, run quorate shares enroll --token. If the signing key is lost, create a new one with that command. ' +
@@ -94,7 +94,7 @@ async function signerOf(session: TokenSession): Promise<NodeSigner> {
 }
 
 /** Finds a key pair by label. The private key must have been generated on the token and never been extractable. */
-async function find(
+async function findKeyPair(
   session: TokenSession,
   label: string,
   use: 'sign' | 'derive',

@@ -10,9 +10,9 @@ import {
   publishedEpochStatementSchema,
   type Wallet,
 } from './share-version-state.ts';
-import { addEpochStatementsToList } from './merge-epoch-statements.ts';
+import { addSignedStatements } from './merge-epoch-statements.ts';
 import {
-  ChunkedShareEnvelopeStore,
+  LargeShareStore,
   type StoredShareEnvelope,
   storedShareEnvelopeSchema,
 } from './chunked-share-storage.ts';
@@ -45,7 +45,7 @@ export function getEncryptedSharesKvPath(mount: string, wallet: string): KvV2Loc
 }
 
 /** Returns the location of the signed statements of all of a wallet's nodes. The node and the operator write there. */
-export function getEpochStatementsKvPath(mount: string, wallet: string): KvV2Location {
+export function getSignedStatementsKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/statements` };
 }
 
@@ -57,11 +57,11 @@ export function createKvShareStore(
   signal?: AbortSignal,
 ): NodeShareStore {
   const envelopes = getEncryptedSharesKvPath(mount, wallet.name);
-  const statements = getEpochStatementsKvPath(mount, wallet.name);
+  const statements = getSignedStatementsKvPath(mount, wallet.name);
   const before = getStatementCache(wallet);
   /** The last result, cached because most reads return unchanged data. */
   let last: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
-  const parts = new ChunkedShareEnvelopeStore(session, mount, wallet.name, signal);
+  const parts = new LargeShareStore(session, mount, wallet.name, signal);
   const list = async (): Promise<readonly StoredShareEnvelope[]> =>
     parseEnvelopes((await readKvV2Entry(session, envelopes, signal)).data);
   const amend = (
@@ -80,17 +80,17 @@ export function createKvShareStore(
   const put = (epoch: number, envelope: SignedNodeStatement, replace: boolean): Promise<void> => {
     let item: StoredShareEnvelope | undefined;
     return amend(async (there) => {
-      const others = there.filter((one) => epochOf(one) !== epoch);
+      const others = there.filter((one) => getEnvelopeEpoch(one) !== epoch);
       item ??= fitsInline(others, envelope) ? envelope : await parts.write(envelope);
       return addEncryptedShareToList(wallet.name, replace ? others : there, epoch, item);
     });
   };
   return {
-    headers: async () => (await list()).map(headerOf),
+    headers: async () => (await list()).map(getEnvelopeHeader),
     envelopes: async (epochs) => {
       const whole: SignedNodeStatement[] = [];
       for (const one of await list()) {
-        const envelope = epochs?.includes(epochOf(one)) === false ? undefined : await parts.read(one);
+        const envelope = epochs?.includes(getEnvelopeEpoch(one)) === false ? undefined : await parts.read(one);
         if (envelope !== undefined) whole.push(envelope);
       }
       return whole;
@@ -99,9 +99,9 @@ export function createKvShareStore(
     replaceEnvelope: (epoch, envelope) => put(epoch, envelope, true),
     dropEnvelope: (epoch) =>
       amend(async (there) => {
-        const left = there.filter((one) => epochOf(one) !== epoch);
+        const left = there.filter((one) => getEnvelopeEpoch(one) !== epoch);
         // Delete the parts first: while the item is still in the list, a retry finds them again.
-        if (there.some((one) => epochOf(one) === epoch && one.parts !== undefined))
+        if (there.some((one) => getEnvelopeEpoch(one) === epoch && one.parts !== undefined))
           await parts.deleteUnused(epoch, left);
         return left;
       }),
@@ -117,15 +117,15 @@ export function createKvShareStore(
         statements,
         (data) => {
           const there = parseStatements(data, before);
-          const all = addEpochStatementsToList(wallet, there, more);
-          return isDeepStrictEqual(all, there) ? undefined : serialiseEpochStatementsKvEntry(all);
+          const all = addSignedStatements(wallet, there, more);
+          return isDeepStrictEqual(all, there) ? undefined : serialiseSignedStatements(all);
         },
         signal,
       ),
   };
 }
 
-export function serialiseEpochStatementsKvEntry(statements: readonly PublishedEpochStatement[]): {
+export function serialiseSignedStatements(statements: readonly PublishedEpochStatement[]): {
   readonly statements: string;
 } {
   return { statements: JSON.stringify(statements.map(toStored)) };
@@ -155,24 +155,24 @@ export function addEncryptedShareToList(
   epoch: number,
   envelope: SignedNodeStatement,
 ): readonly SignedNodeStatement[] {
-  const same = there.find((one) => epochOf(one) === epoch);
+  const same = there.find((one) => getEnvelopeEpoch(one) === epoch);
   if (same?.text === envelope.text) return there;
   if (same !== undefined) {
     throw new QuorateError('epoch-conflict', `${wallet}: a different share is already stored for epoch ${epoch}`, {
       hint: "Run quorate shares status to see each node's progress.",
     });
   }
-  return [...there, envelope].sort((a, b) => epochOf(a) - epochOf(b));
+  return [...there, envelope].sort((a, b) => getEnvelopeEpoch(a) - getEnvelopeEpoch(b));
 }
 
 function parseEnvelopes(data: unknown): readonly StoredShareEnvelope[] {
-  return data === undefined ? [] : parsed(envelopesSchema, data, 'envelopes').envelopes;
+  return data === undefined ? [] : parseKvEntry(envelopesSchema, data, 'envelopes').envelopes;
 }
 
 function parseStatements(data: unknown, before: StatementCache): readonly PublishedEpochStatement[] {
   return data === undefined
     ? []
-    : parsed(statementsSchema, data, 'statements').statements.map((one) => before.same(one));
+    : parseKvEntry(statementsSchema, data, 'statements').statements.map((one) => before.same(one));
 }
 
 /**
@@ -206,7 +206,7 @@ function getStatementCache(wallet: Wallet): StatementCache {
   return known;
 }
 
-function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: string): v.InferOutput<S> {
+function parseKvEntry<S extends v.GenericSchema>(schema: S, data: unknown, what: string): v.InferOutput<S> {
   const result = v.safeParse(schema, data);
   if (result.success) return result.output;
   throw new QuorateError('statement-invalid', `the node's KV store does not contain a valid list of ${what}`, {
@@ -214,10 +214,10 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   });
 }
 
-function headerOf(envelope: SignedNodeStatement): ShareHeader {
+function getEnvelopeHeader(envelope: SignedNodeStatement): ShareHeader {
   return parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope).header;
 }
 
-function epochOf(envelope: SignedNodeStatement): number {
-  return headerOf(envelope).epoch;
+function getEnvelopeEpoch(envelope: SignedNodeStatement): number {
+  return getEnvelopeHeader(envelope).epoch;
 }

@@ -4,7 +4,7 @@ import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-com
 import {
   computeTestSignatureChallenge,
   listNodesWithoutBackup,
-  publishRefreshConfirmation,
+  publishNewSharesConfirmed,
   listUnconfirmedNodes,
 } from './refresh-confirmation-checks.ts';
 import type { ShareHeader } from './envelope.ts';
@@ -17,7 +17,7 @@ import {
   type WalletState,
 } from './share-version-state.ts';
 import {
-  limitWalletStateToNodeShareVersion,
+  getWalletStateForNode,
   missingNodeStateError,
   saveCommittedEpoch,
   requireCommittedEpoch,
@@ -27,7 +27,7 @@ import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 
 /** A decrypted share for the node's program. The receiver wipes it. */
-export interface DecryptedBootShare {
+export interface LoadedKeyShare {
   readonly epoch: number;
   readonly header: ShareHeader;
   readonly share: Uint8Array;
@@ -40,7 +40,7 @@ export interface DecryptedBootShare {
 
 export interface NodeBootResult {
   /** The committed epoch's share, followed by the previous epoch's until every node has acknowledged the new one. */
-  readonly shares: readonly [DecryptedBootShare, ...DecryptedBootShare[]];
+  readonly shares: readonly [LoadedKeyShare, ...LoadedKeyShare[]];
   /** Why the acknowledgement could not be published; the next boot or `shares refresh` tries again. */
   readonly unacknowledged?: QuorateError;
 }
@@ -68,37 +68,37 @@ export async function loadSharesAtNodeBoot(
 ): Promise<NodeBootResult> {
   const known = computeWalletState(wallet, await node.store.statements());
   const remembered = await node.state.read();
-  const state = remembered ?? assumedState(wallet, node.name, known, missing);
-  const view = limitWalletStateToNodeShareVersion(wallet, state, known);
+  const state = remembered ?? inferLocalState(wallet, node.name, known, missing);
+  const view = getWalletStateForNode(wallet, state, known);
   const current = requireCommittedEpoch(wallet, view);
   try {
-    return await start(wallet, node, view, current);
+    return await loadEpochShares(wallet, node, view, current);
   } catch (error) {
-    const before = epochBefore(view, current);
+    const before = findPreviousEpoch(view, current);
     const behind = before !== undefined && state.committed <= before.epoch && !current.acknowledged.has(node.name);
     if (!behind || !isQuorateError(error, 'share-undecryptable')) throw error;
     // This node cannot use the new epoch, but the others keep the previous one until it acknowledges.
-    return { ...(await start(wallet, node, view, before)), unacknowledged: error };
+    return { ...(await loadEpochShares(wallet, node, view, before)), unacknowledged: error };
   }
 }
 
-function epochBefore({ epochs }: WalletState, current: ShareEpochState): ShareEpochState | undefined {
+function findPreviousEpoch({ epochs }: WalletState, current: ShareEpochState): ShareEpochState | undefined {
   const before = epochs.get(current.previous);
   return before?.commit === undefined ? undefined : before;
 }
 
-async function start(
+async function loadEpochShares(
   wallet: Wallet,
   node: MpcNode,
   view: WalletState,
   current: ShareEpochState,
 ): Promise<NodeBootResult> {
-  const shares: [DecryptedBootShare, ...DecryptedBootShare[]] = [await boot(wallet, node, current)];
+  const shares: [LoadedKeyShare, ...LoadedKeyShare[]] = [await loadShare(wallet, node, current)];
   try {
-    const before = epochBefore(view, current);
+    const before = findPreviousEpoch(view, current);
     if (!isAcknowledgedByAllNodes(wallet, current) && before !== undefined) {
       // A node that was restored has only the committed epoch.
-      await boot(wallet, node, before).then(
+      await loadShare(wallet, node, before).then(
         (share) => shares.push(share),
         (error: unknown) => {
           if (!isQuorateError(error, 'share-undecryptable')) throw error;
@@ -107,9 +107,9 @@ async function start(
     }
     const isUnconfirmed = listUnconfirmedNodes(wallet, view, current).includes(node.name);
     const isChecked = shares[0].commitment === 'checked';
-    await remember(wallet, node, current, isUnconfirmed && !isChecked);
+    await saveBootState(wallet, node, current, isUnconfirmed && !isChecked);
     const confirms = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
-    const unacknowledged = await acknowledgeLate(wallet, node, current, confirms);
+    const unacknowledged = await tryAcknowledge(wallet, node, current, confirms);
     return { shares, ...omitUndefined({ unacknowledged }) };
   } catch (error) {
     for (const { share } of shares) share.fill(0);
@@ -118,7 +118,7 @@ async function start(
 }
 
 /** Saves the local state before a share is passed on, so that older epochs are rejected from then on. */
-async function remember(
+async function saveBootState(
   wallet: Wallet,
   node: MpcNode,
   current: ShareEpochState,
@@ -132,7 +132,7 @@ async function remember(
   });
 }
 
-function boot(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<DecryptedBootShare> {
+function loadShare(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<LoadedKeyShare> {
   return withDecryptedShare(wallet, node, view, async ({ header, share }) => ({
     epoch: view.epoch,
     header,
@@ -144,7 +144,7 @@ function boot(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<Dec
 }
 
 /** Tries to acknowledge, and returns any error: a read-only store or a lost signing key must not prevent a boot. */
-async function acknowledgeLate(
+async function tryAcknowledge(
   wallet: Wallet,
   node: MpcNode,
   current: ShareEpochState,
@@ -153,7 +153,7 @@ async function acknowledgeLate(
   if (current.acknowledged.has(node.name)) return undefined;
   try {
     await publishShareAcknowledgement(wallet, node, current);
-    if (confirms) await publishRefreshConfirmation(wallet, node, current, { type: 'commitment' });
+    if (confirms) await publishNewSharesConfirmed(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;
@@ -161,7 +161,7 @@ async function acknowledgeLate(
   }
 }
 
-function assumedState(
+function inferLocalState(
   wallet: Wallet,
   node: string,
   view: WalletState,

@@ -12,12 +12,12 @@ type Lists = readonly (readonly PublishedEpochStatement[])[];
 type SignedStatements = ReadonlyMap<string, { readonly one: PublishedEpochStatement; readonly epoch: number }>;
 
 /** Merges the lists into the distinct statements signed by pinned nodes, omitting epochs that all nodes have left. */
-export function mergeVerifiedEpochStatements(wallet: Wallet, ...lists: Lists): readonly PublishedEpochStatement[] {
+export function mergeSignedStatements(wallet: Wallet, ...lists: Lists): readonly PublishedEpochStatement[] {
   return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
 
 /** Returns the number of `known` statements that `list` lacks. */
-export function countMissingEpochStatements(
+export function countMissingSignedStatements(
   wallet: Wallet,
   list: readonly PublishedEpochStatement[],
   known: readonly PublishedEpochStatement[],
@@ -31,7 +31,7 @@ export function countMissingEpochStatements(
  * stay at the end of the list, because this machine may have pinned different keys from the nodes.
  * @throws QuorateError `statement-invalid` if a new statement is not signed by a pinned node.
  */
-export function addEpochStatementsToList(
+export function addSignedStatements(
   wallet: Wallet,
   there: readonly PublishedEpochStatement[],
   more: readonly PublishedEpochStatement[],
@@ -66,7 +66,7 @@ function indexVerifiedStatements(wallet: Wallet, lists: Lists): SignedStatements
 function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly PublishedEpochStatement[] {
   const all = [...signed.values()];
   const statements = all.map(({ one }) => one);
-  const first = firstNeeded(wallet, statements);
+  const first = findOldestNeededEpoch(wallet, statements);
   // Keep each node's last retirement, however old: it shows which earlier epochs the node still has.
   const lastRetired = new Map<string, number>();
   for (const { one, epoch } of all) {
@@ -81,7 +81,7 @@ function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly Pub
  * Returns the oldest epoch whose statements are needed: the one before the last epoch that all nodes acknowledged. No
  * node goes back further, because it saves an epoch in its local state before acknowledging it.
  */
-function firstNeeded(wallet: Wallet, statements: readonly PublishedEpochStatement[]): number {
+function findOldestNeededEpoch(wallet: Wallet, statements: readonly PublishedEpochStatement[]): number {
   try {
     const acknowledged = [...computeWalletState(wallet, statements).epochs.values()]
       .filter((one) => isAcknowledgedByAllNodes(wallet, one))

@@ -15,7 +15,7 @@ import {
 } from '../../core/files/files.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
 import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './mpc-node-types.ts';
-import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
+import { createMissingKeySigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
  * A node's home folder holds its signing key, and each wallet's epoch keys and state. It has mode 0700, is on the
@@ -59,7 +59,7 @@ export async function ensureFileSigningKey(
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
     const signer = await findSigner(home);
-    if (signer === undefined) throw missingSigningKey(home);
+    if (signer === undefined) throw missingSigningKeyError(home);
     return { signer, made: false };
   }
 }
@@ -70,7 +70,7 @@ async function findSigner(home: string, credentials?: string): Promise<NodeSigne
 }
 
 /** Returns the error for a node whose signing key is not in its folder. */
-function missingSigningKey(home: string): QuorateError {
+function missingSigningKeyError(home: string): QuorateError {
   return new QuorateError(
     'file-missing',
     `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
@@ -106,12 +106,12 @@ async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promis
  * @param credentials systemd's credentials folder, which may hold the signing key instead of `home`.
  * @throws QuorateError `file-mode`, `key-unusable`.
  */
-export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<MpcNodeKeys> {
+export async function openNodeKeyFiles(home: string, wallet: string, credentials?: string): Promise<MpcNodeKeys> {
   const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
   const read = (epoch: number): Promise<HpkeDecryptor | undefined> =>
     loadPrivateKey(fileOf(epoch), createDecryptorFromPem);
   return {
-    signer: (await findSigner(home, credentials)) ?? createUnavailableSigner(missingSigningKey(home)),
+    signer: (await findSigner(home, credentials)) ?? createMissingKeySigner(missingSigningKeyError(home)),
     opener: read,
     make: async (epoch) => {
       const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();

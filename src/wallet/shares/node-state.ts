@@ -38,14 +38,14 @@ export function missingNodeStateError(node: string): QuorateError {
  * Returns `view` with `committed` set to the latest committed epoch that this node may follow.
  * @throws QuorateError `epoch-stale` if the KV store is behind the local state: it was rolled back or truncated.
  */
-export function limitWalletStateToNodeShareVersion(
+export function getWalletStateForNode(
   wallet: Wallet,
   state: MpcNodeLocalState,
   view: WalletState,
 ): WalletState {
   const committed = Math.max(
     0,
-    ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
+    ...[...view.epochs.values()].filter((one) => canSwitchToEpoch(wallet, state, one)).map(({ epoch }) => epoch),
   );
   if (committed >= state.committed) return { ...view, committed };
   const what = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
@@ -67,7 +67,7 @@ export function limitWalletStateToNodeShareVersion(
 
 /**
  * Reads the node's local state, and then the wallet's state as this node follows it.
- * @throws QuorateError as `requireNodeState` and `limitWalletStateToNodeShareVersion`.
+ * @throws QuorateError as `requireNodeState` and `getWalletStateForNode`.
  */
 export async function readNodeWalletState(
   wallet: Wallet,
@@ -76,7 +76,7 @@ export async function readNodeWalletState(
   const state = await requireNodeState(node);
   return {
     state,
-    view: limitWalletStateToNodeShareVersion(wallet, state, computeWalletState(wallet, await node.store.statements())),
+    view: getWalletStateForNode(wallet, state, computeWalletState(wallet, await node.store.statements())),
   };
 }
 
@@ -109,7 +109,7 @@ export function requireCommittedEpoch(wallet: Wallet, view: WalletState): ShareE
  * waits for it: both epochs need every node, so honest nodes never diverge. If a threshold of nodes has acknowledged
  * the earlier epoch, one of them is honest and will never sign the later one.
  */
-function follows(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState): boolean {
+function canSwitchToEpoch(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState): boolean {
   if (one.commit === undefined) return false;
   return (
     one.epoch <= state.committed || one.epoch >= getLastSignedEpoch(state) || one.acknowledged.size >= wallet.threshold
@@ -129,7 +129,7 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
   const { epoch } = current;
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
-  if (state !== undefined && !follows(wallet, state, current)) {
+  if (state !== undefined && !canSwitchToEpoch(wallet, state, current)) {
     throw new QuorateError(
       'node-busy',
       `while this command was running, another process on ${node.name} approved key shares newer than key share epoch ${epoch}`,
@@ -176,7 +176,7 @@ export function shareRefreshConflictError(wallet: Wallet, epoch: number, what: s
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */
-export async function signAndPublishEpochStatement(
+export async function publishSignedStatement(
   node: MpcNode,
   kind: EpochStatementType,
   text: string,

@@ -1,16 +1,16 @@
 import { isVerifiableScheme } from './feldman-commitment.ts';
-import { hashEpochStatementText } from './envelope.ts';
+import { sha256OfText } from './envelope.ts';
 import {
   type BackupReport,
   EPOCH_CONFIRMED_STATEMENT_FORMAT,
   type ShareEpochState,
-  type RefreshConfirmationEvidence,
-  isRefreshAbandonedOrContradicted,
+  type ShareValidityEvidence,
+  hasRefreshFailed,
   isShareLost,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
-import { signAndPublishEpochStatement } from './node-state.ts';
+import { publishSignedStatement } from './node-state.ts';
 import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './signed-node-statement.ts';
 
@@ -20,7 +20,7 @@ import { serialiseNodeStatement } from './signed-node-statement.ts';
  * Returns the hexadecimal message of an epoch's test signature. As a hash of a fixed text, it cannot be a transaction.
  */
 export function computeTestSignatureChallenge({ commit = '' }: ShareEpochState): string {
-  return hashEpochStatementText(`quorate-challenge/1\n${commit}`);
+  return sha256OfText(`quorate-challenge/1\n${commit}`);
 }
 
 /** Returns the reports of a node's backups that were created for its current custodians. */
@@ -57,7 +57,7 @@ export function isRevertInProgress({ epochs, committed }: WalletState): boolean 
   return [...epochs.values()].some(
     (one) =>
       one.epoch > committed &&
-      !isRefreshAbandonedOrContradicted(one) &&
+      !hasRefreshFailed(one) &&
       [...one.staged.values()].some(({ header }) => header.from !== undefined && header.previous === committed),
   );
 }
@@ -72,20 +72,20 @@ export function canConfirmRefreshAutomatically(wallet: Wallet, epoch: ShareEpoch
  * Publishes this node's confirmation. The caller must have reread the share after obtaining the evidence, and after all
  * backups were reported.
  */
-export async function publishRefreshConfirmation(
+export async function publishNewSharesConfirmed(
   wallet: Wallet,
   node: MpcNode,
   view: ShareEpochState,
-  evidence: RefreshConfirmationEvidence,
+  evidence: ShareValidityEvidence,
 ): Promise<void> {
   const { epoch, commit = '' } = view;
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'confirmed',
     serialiseNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch,
-      commit: hashEpochStatementText(commit),
+      commit: sha256OfText(commit),
       evidence,
     }),
   );

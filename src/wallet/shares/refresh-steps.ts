@@ -7,7 +7,7 @@ import {
   listNodesWithoutBackup,
   listUnconfirmedNodes,
 } from './refresh-confirmation-checks.ts';
-import { hashEpochStatementText } from './envelope.ts';
+import { sha256OfText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
   EPOCH_COMMIT_STATEMENT_FORMAT,
@@ -19,7 +19,7 @@ import {
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
-  signAndPublishEpochStatement,
+  publishSignedStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
@@ -37,7 +37,7 @@ import {
   publishBackupReport,
   retireEarlierEpochs,
 } from './confirm-and-retire-epochs.ts';
-import { restageShareAsNewerVersion } from './stage-new-share.ts';
+import { moveShareToLaterEpoch } from './stage-new-share.ts';
 import { parseNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
@@ -81,9 +81,9 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
   return node.state.exclusively(async () => {
     const { state, view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    const followedNow = current && (await follow(wallet, node, state, current));
+    const followedNow = current && (await switchToCommittedEpoch(wallet, node, state, current));
     if (followedNow !== undefined) return followedNow;
-    const joined = await restageShareAsNewerVersion(wallet, node, state, view);
+    const joined = await moveShareToLaterEpoch(wallet, node, state, view);
     if (joined !== undefined) return { did: 'staged', epoch: joined };
     const abandoned = await discardFailedShareRefreshes(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
@@ -91,7 +91,7 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
       return { did: 'retired', epoch: current.previous };
     }
     // Sign before running the backup and the verifier, so that their failure cannot block leaving a bad epoch.
-    const next = await signNext(wallet, node, await requireNodeState(node), view);
+    const next = await signNextEpoch(wallet, node, await requireNodeState(node), view);
     if (current === undefined || next.did !== 'nothing' || isRevertInProgress(view)) return next;
     const secured = await backUpAndConfirm(wallet, node, view, current);
     return secured ?? { did: 'nothing', waitsFor: next.waitsFor ?? findPendingRefreshPhase(wallet, view, current) };
@@ -99,7 +99,7 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
 }
 
 /** Switches to the committed epoch, and reports to the other nodes whether this node can read its share. */
-async function follow(
+async function switchToCommittedEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
@@ -123,7 +123,7 @@ async function follow(
   return { did: 'acknowledged', epoch };
 }
 
-async function signNext(
+async function signNextEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
@@ -158,7 +158,7 @@ async function signCommit(
   next: ShareEpochState & { readonly commit: string },
 ): Promise<void> {
   const { epoch, commit: text } = next;
-  const decision = hashEpochStatementText(text);
+  const decision = sha256OfText(text);
   const { decided } = state;
   if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
     throw shareRefreshConflictError(
@@ -168,7 +168,7 @@ async function signCommit(
     );
   }
   // The decision is final, and its signature may already be published. Withholding it would block all later epochs.
-  if (decided?.epoch === epoch) return signAndPublishEpochStatement(node, 'commit', text);
+  if (decided?.epoch === epoch) return publishSignedStatement(node, 'commit', text);
   if (parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
     throw shareRefreshConflictError(
       wallet,
@@ -185,7 +185,7 @@ async function signCommit(
   await assertSameWalletKey(wallet, view, await readVerifiedShareHeader(wallet, node, next));
   await verifyStoredShare(wallet, node, next);
   await node.state.write({ ...state, decided: { epoch, decision } });
-  await signAndPublishEpochStatement(node, 'commit', text);
+  await publishSignedStatement(node, 'commit', text);
 }
 
 /** Backs up the committed epoch, or confirms it if no backup is due. */

@@ -7,7 +7,7 @@ import {
   MAX_COMMITMENT_POINTS,
   MAX_MPC_SHARE_BYTES,
   curvePointSchema,
-  protocolRunIdSchema,
+  mpcRunIdSchema,
   sharingSchemeSchema,
 } from './envelope.ts';
 import { epochSchema } from './signed-node-statement.ts';
@@ -28,8 +28,8 @@ export interface KeyShareJsonInput {
 }
 
 type ErrorFactory = (problem: string) => QuorateError;
-const asUsage: ErrorFactory = (problem) => new QuorateError('usage', `--${problem}`);
-const asDocument: ErrorFactory = (problem) =>
+const usageError: ErrorFactory = (problem) => new QuorateError('usage', `--${problem}`);
+const documentError: ErrorFactory = (problem) =>
   new QuorateError('share-invalid', `the input is not a valid key share in JSON format: ${problem}`, {
     hint: 'Nothing was stored. Check that the MPC program succeeded, and that it prints one JSON object and nothing else.',
   });
@@ -40,13 +40,13 @@ export function normaliseHex(text: string): string | undefined {
   return v.is(curvePointSchema, hex) ? hex : undefined;
 }
 
-export function parseSharingScheme(value: unknown, refuse = asUsage): string {
+export function parseSharingScheme(value: unknown, refuse = usageError): string {
   const scheme = typeof value === 'string' ? value.toLowerCase() : '';
   if (v.is(sharingSchemeSchema, scheme)) return scheme;
   throw refuse('scheme must be a name of up to 32 letters, digits, dots and dashes, such as dkls23');
 }
 
-export function parseShareIndex(value: unknown, refuse = asUsage): ShareHeader['index'] {
+export function parseShareIndex(value: unknown, refuse = usageError): ShareHeader['index'] {
   // A JSON number above 2^53 has already lost precision.
   const text = typeof value === 'number' && Number.isSafeInteger(value) ? value.toString() : value;
   const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
@@ -57,7 +57,7 @@ export function parseShareIndex(value: unknown, refuse = asUsage): ShareHeader['
   );
 }
 
-export function parseCommitment(value: unknown, refuse = asUsage): string[] {
+export function parseCommitment(value: unknown, refuse = usageError): string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [undefined];
   if (list.length > MAX_COMMITMENT_POINTS) throw refuse(`commitment has more than ${MAX_COMMITMENT_POINTS} points`);
   return list.map((point) => {
@@ -67,8 +67,8 @@ export function parseCommitment(value: unknown, refuse = asUsage): string[] {
   });
 }
 
-export function parseProtocolRunId(value: unknown, refuse = asUsage): string {
-  if (v.is(protocolRunIdSchema, value)) return value;
+export function parseMpcRunId(value: unknown, refuse = usageError): string {
+  if (v.is(mpcRunIdSchema, value)) return value;
   throw refuse('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
@@ -78,21 +78,21 @@ const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment
 export function parseKeyShareJson(text: string): KeyShareJsonInput {
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), v.record(v.string(), v.unknown())), text);
   if (!parsed.success || !text.trimStart().startsWith('{')) {
-    throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
+    throw documentError(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
   }
   const fields = parsed.output;
   if (Object.keys(fields).some((key) => !SHARE_DOCUMENT_KEYS.includes(key)))
-    throw asDocument(`the only allowed JSON keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
+    throw documentError(`the only allowed JSON keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
   const optional = <T>(key: string, parse: (value: unknown, refuse: ErrorFactory) => T): T | undefined =>
-    fields[key] === undefined ? undefined : parse(fields[key], asDocument);
+    fields[key] === undefined ? undefined : parse(fields[key], documentError);
   return {
     scheme: optional('scheme', parseSharingScheme),
     index: optional('index', parseShareIndex),
     commitment: optional('commitment', parseCommitment),
-    run: optional('run', parseProtocolRunId),
+    run: optional('run', parseMpcRunId),
     epoch: optional('epoch', (value) => {
       if (v.is(epochSchema, value)) return value;
-      throw asDocument('epoch (the key share version) must be a positive integer');
+      throw documentError('epoch (the key share version) must be a positive integer');
     }),
     share: decodeShare(fields['share'], fields['shareHex']),
   };
@@ -100,10 +100,10 @@ export function parseKeyShareJson(text: string): KeyShareJsonInput {
 
 /** Decodes the share. Validates the text first, because Node's decoders skip invalid characters. */
 function decodeShare(base64: unknown, hex: unknown): Uint8Array {
-  if ((base64 === undefined) === (hex === undefined)) throw asDocument('it must have either share or shareHex');
+  if ((base64 === undefined) === (hex === undefined)) throw documentError('it must have either share or shareHex');
   if (hex !== undefined) {
     if (typeof hex !== 'string' || !/^(?:0x)?[0-9a-f]*$/i.test(hex) || hex.length % 2 !== 0) {
-      throw asDocument('shareHex is not hexadecimal');
+      throw documentError('shareHex is not hexadecimal');
     }
     return decode(hex.replace(/^0x/i, ''), 'hex');
   }
@@ -111,7 +111,7 @@ function decodeShare(base64: unknown, hex: unknown): Uint8Array {
     typeof base64 === 'string' &&
     /^[\w+/-]*={0,2}$/.test(base64) &&
     (base64.endsWith('=') ? base64.length % 4 === 0 : base64.length % 4 !== 1);
-  if (!isBase64) throw asDocument('share is not base64');
+  if (!isBase64) throw documentError('share is not base64');
   return decode(base64, 'base64');
 }
 

@@ -55,11 +55,11 @@ export function assessLossTolerance(
     const outcomes = events[loss].map((event) => assessEvent(wallet, current, loss, event));
     const worst = ['no', 'unknown'].flatMap((verdict) => outcomes.filter(({ survives }) => survives === verdict));
     const none: WalletLossTolerance = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
-    return worst[0] ?? outcomes.find(({ reason }) => reason === BY_BACKUP) ?? outcomes[0] ?? none;
+    return worst[0] ?? outcomes.find(({ reason }) => reason === RESTORE_REASON) ?? outcomes[0] ?? none;
   });
 }
 
-const BY_BACKUP = 'by restoring a backup';
+const RESTORE_REASON = 'by restoring a backup';
 
 function assessEvent(
   wallet: Wallet,
@@ -76,7 +76,7 @@ function assessEvent(
   const outlives = (node: string, copy: Copy): boolean | undefined =>
     loss === 'disk' && !event.nodes.includes(node) ? true : event.outlives(copy);
   const safe = gone.filter((node) => copies(node).some((copy) => outlives(node, copy) === true));
-  if (left + safe.length >= wallet.threshold) return { loss, survives: 'yes', reason: BY_BACKUP };
+  if (left + safe.length >= wallet.threshold) return { loss, survives: 'yes', reason: RESTORE_REASON };
   const rest = gone.filter((node) => !safe.includes(node));
   const doubtful = rest.filter((node) => copies(node).some((copy) => outlives(node, copy) === undefined));
   if (left + safe.length + doubtful.length >= wallet.threshold) {

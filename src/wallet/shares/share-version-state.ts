@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hashEpochStatementText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
+import { sha256OfText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
 import type { PinnedSigningKey } from './signing.ts';
 import {
   epochSchema,
@@ -71,7 +71,7 @@ const evidenceSchema = v.variant('type', [
   }),
   manualConfirmationSchema,
 ]);
-export type RefreshConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
+export type ShareValidityEvidence = v.InferOutput<typeof evidenceSchema>;
 
 /** States that the node has this evidence, that all backups are reported, and that it has reread its share since. */
 export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
@@ -172,7 +172,7 @@ export interface ShareEpochState {
   readonly abandoned: ReadonlySet<string>;
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
-  readonly confirmed: ReadonlyMap<string, RefreshConfirmationEvidence>;
+  readonly confirmed: ReadonlyMap<string, ShareValidityEvidence>;
   readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
   /** Each node's latest report on whether it can read its share. Most nodes never publish one. */
   readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
@@ -204,26 +204,26 @@ export interface WalletState {
  * @throws QuorateError `epoch-conflict` if every node signed two commit records for one epoch.
  */
 export function computeWalletState(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
-  const known = views.get(statements);
+  const known = walletStateCache.get(statements);
   if (known?.wallet === wallet) return known.view;
-  const view = evaluate(wallet, statements);
-  views.set(statements, { wallet, view });
+  const view = evaluateStatements(wallet, statements);
+  walletStateCache.set(statements, { wallet, view });
   return view;
 }
 
 /**
  * Caches states by list: a store returns the same list while it is unchanged, and a waiting node evaluates it often.
  */
-const views = new WeakMap<
+const walletStateCache = new WeakMap<
   readonly PublishedEpochStatement[],
   { readonly wallet: Wallet; readonly view: WalletState }
 >();
 
-function evaluate(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
+function evaluateStatements(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
   for (const one of statements) {
-    if (!accept(wallet, one, epochs)) rejected += 1;
+    if (!addVerifiedStatement(wallet, one, epochs)) rejected += 1;
   }
   for (const draft of epochs.values()) finaliseEpoch(wallet, draft);
   const committed = Math.max(0, ...[...epochs.values()].filter((one) => one.commit !== undefined).map((e) => e.epoch));
@@ -241,7 +241,7 @@ export function isShareLost({ readable }: ShareEpochState, node: string): boolea
 }
 
 /** Reports whether an uncommitted epoch has failed: a node abandoned it, or signed contradictory statements. */
-export function isRefreshAbandonedOrContradicted({ commit, abandoned, contradicted }: ShareEpochState): boolean {
+export function hasRefreshFailed({ commit, abandoned, contradicted }: ShareEpochState): boolean {
   return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
 }
 
@@ -328,7 +328,7 @@ interface Draft extends ShareEpochState {
   readonly acknowledged: Set<string>;
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
-  readonly confirmed: Map<string, RefreshConfirmationEvidence>;
+  readonly confirmed: Map<string, ShareValidityEvidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
   readonly record: PublishedEpochStatement[];
@@ -368,7 +368,7 @@ export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedEpochSta
     : undefined;
 }
 
-function accept(wallet: Wallet, one: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
+function addVerifiedStatement(wallet: Wallet, one: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
   const epoch = getVerifiedStatementEpoch(wallet, one);
   if (epoch === undefined) return false;
   const draft = epochs.get(epoch) ?? newDraft(epoch);
@@ -462,7 +462,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
   if (vote !== undefined) {
     draft.commit = vote.text;
     draft.previous = record?.previous ?? 0;
-    const hash = hashEpochStatementText(vote.text);
+    const hash = sha256OfText(vote.text);
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
   const named = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));

@@ -18,7 +18,7 @@ export interface NodeSigner {
 }
 
 /** Returns a signer that fails with `absent`, for a node whose signing key is missing or is not the pinned one. */
-export function createUnavailableSigner(absent: QuorateError): NodeSigner {
+export function createMissingKeySigner(absent: QuorateError): NodeSigner {
   return { key: '', absent, sign: () => Promise.reject(absent) };
 }
 
@@ -40,7 +40,7 @@ export function isValidSigningKey(text: string): boolean {
  */
 export function parseSigningPublicKey(key: PinnedSigningKey): KeyObject {
   const parsed = parse(key);
-  if (parsed === undefined) throw unusable();
+  if (parsed === undefined) throw unusableKeyError();
   return parsed;
 }
 
@@ -65,9 +65,9 @@ export function createSignerFromPem(pem: string): NodeSigner {
   try {
     key = createPrivateKey(pem);
   } catch {
-    throw unusable();
+    throw unusableKeyError();
   }
-  const scheme = schemeOf(key);
+  const scheme = getKeyScheme(key);
   const spki = createPublicKey(key).export({ type: 'spki', format: 'der' });
   return {
     key: formatRawPublicKey(scheme, spki.subarray(spki.length - RAW_KEY_BYTES[scheme])),
@@ -78,10 +78,10 @@ export function createSignerFromPem(pem: string): NodeSigner {
   };
 }
 
-function schemeOf(key: KeyObject): SigningScheme {
+function getKeyScheme(key: KeyObject): SigningScheme {
   if (key.asymmetricKeyType === 'ed25519') return 'ed25519';
   if (key.asymmetricKeyType === 'ec' && key.asymmetricKeyDetails?.namedCurve === 'prime256v1') return 'p256';
-  throw unusable();
+  throw unusableKeyError();
 }
 
 /** Caches parsed keys, because a wallet has few keys and many statements. */
@@ -102,7 +102,7 @@ function parse(key: PinnedSigningKey): KeyObject | undefined {
   }
 }
 
-function unusable(): QuorateError {
+function unusableKeyError(): QuorateError {
   return new QuorateError('key-unusable', 'the signing key is invalid or of an unsupported type', {
     hint: 'Use an Ed25519 or P-256 key, written as "ed25519:" or "p256:" and base64.',
   });

@@ -3,23 +3,23 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import {
   abandonShareRefresh,
-  findApprovedUnfinishedRefresh,
+  findPendingSignedEpoch,
   isRefreshBlockedForNode,
-  identifiesMpcProtocolRun,
+  hasRunIdentity,
 } from './abandon-refresh.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   serialiseCommonShareFields,
   createEmptyShareEpochState,
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   SHARE_STAGED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
-  signAndPublishEpochStatement,
+  publishSignedStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
@@ -37,7 +37,7 @@ import { signNodeStatement, serialiseNodeStatement } from './signed-node-stateme
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
 /** A new share for a node to stage: to store and announce before its epoch is committed. */
-export interface ShareToStage extends Pick<ShareHeader, 'scheme' | 'index'> {
+export interface NewKeyShare extends Pick<ShareHeader, 'scheme' | 'index'> {
   readonly share: Uint8Array;
   readonly commitment: readonly string[];
   /** Default: the open epoch of the same run, or else the next free number. */
@@ -60,7 +60,7 @@ export const MAX_STORED_SHARE_VERSIONS = 64;
  * @throws QuorateError `epoch-conflict`, `epoch-stale`, `commitment-mismatch`, `share-invalid`, `node-busy`, and as the
  * store does.
  */
-export function stageShare(wallet: Wallet, node: MpcNode, given: ShareToStage): Promise<Staging> {
+export function stageShare(wallet: Wallet, node: MpcNode, given: NewKeyShare): Promise<Staging> {
   return node.state.exclusively(() => stageLocked(wallet, node, given));
 }
 
@@ -69,7 +69,7 @@ export function stageShare(wallet: Wallet, node: MpcNode, given: ShareToStage): 
  * and epoch numbers only increase, so a rolled-back store cannot cause one.
  * @throws QuorateError `share-undecryptable` if the node no longer has that share; as `stageShare`.
  */
-export function stageRevertToEarlierShare(
+export function prepareShareRevert(
   wallet: Wallet,
   node: MpcNode,
   from: number,
@@ -106,7 +106,7 @@ export function stageRevertToEarlierShare(
  * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
  * @returns the new number; undefined when there is nothing to move.
  */
-export async function restageShareAsNewerVersion(
+export async function moveShareToLaterEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
@@ -116,9 +116,9 @@ export async function restageShareAsNewerVersion(
     .filter(({ epoch }) => epoch > view.committed)
     .toSorted((a, b) => b.epoch - a.epoch);
   const [last] = open;
-  if (last === undefined || isRefreshAbandonedOrContradicted(last) || last.staged.has(node.name)) return undefined;
+  if (last === undefined || hasRefreshFailed(last) || last.staged.has(node.name)) return undefined;
   if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
-  if (findApprovedUnfinishedRefresh(node.name, state, view) !== undefined) return undefined;
+  if (findPendingSignedEpoch(node.name, state, view) !== undefined) return undefined;
   const sets = new Set([...last.staged.values()].map(({ header }) => serialiseCommonShareFields(header)));
   const own = open
     .filter(({ abandoned }) => !abandoned.has(node.name))
@@ -126,25 +126,25 @@ export async function restageShareAsNewerVersion(
     .find((header) => header !== undefined && sets.size === 1 && sets.has(serialiseCommonShareFields(header)));
   if (
     own?.previous !== view.committed ||
-    !identifiesMpcProtocolRun(own) ||
+    !hasRunIdentity(own) ||
     (await findShareLossError(wallet, node, own.epoch)) !== undefined
   )
     return undefined;
   const { hash: _, ...header } = own;
   await withDecryptedShare(wallet, node, own.epoch, ({ share }) =>
-    store(wallet, node, view, { ...header, epoch: last.epoch }, share),
+    storeShare(wallet, node, view, { ...header, epoch: last.epoch }, share),
   );
   return last.epoch;
 }
 
 /** Returns an earlier epoch's share in the form needed to stage it again. */
-export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
+export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): NewKeyShare {
   const { scheme, index, commitment, run } = header;
   // An epoch created by a revert has the same shares as its source. Name the source, so that nodes can use either.
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
 }
 
-async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): Promise<Staging> {
+async function stageLocked(wallet: Wallet, node: MpcNode, given: NewKeyShare): Promise<Staging> {
   assertShareSize(given.share);
   const { state: before, view } = await readNodeWalletState(wallet, node);
   const headerAt = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
@@ -161,7 +161,7 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): 
   const commitment = await verifyShareCommitment(headerAt(1), given.share);
   const isStored = async (epoch: number): Promise<boolean> =>
     (await findShareLossError(wallet, node, epoch)) === undefined &&
-    withDecryptedShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share));
+    withDecryptedShare(wallet, node, epoch, (own) => isSameShare(own, headerAt(epoch, own.header.previous), given.share));
   if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }
@@ -172,9 +172,9 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): 
   if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: given.share });
   await leaveLostEpoch(wallet, node, before, view);
   if (given.epoch === undefined) assertNoOpenVote(wallet, node, before, view, epoch);
-  await store(wallet, node, view, header, given.share);
+  await storeShare(wallet, node, view, header, given.share);
   // In this order, a node that learns of the abandonment also sees the epoch to move its share to.
-  if (given.epoch === undefined) await abandonEarlier(wallet, node, view, epoch);
+  if (given.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
   return { epoch, commitment };
 }
 
@@ -200,7 +200,7 @@ async function chooseEpoch(
     const known = view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch);
     const set = serialiseCommonShareFields(headerAt(epoch));
     if (
-      isRefreshAbandonedOrContradicted(known) ||
+      hasRefreshFailed(known) ||
       [...known.staged.values()].some(({ header }) => serialiseCommonShareFields(header) !== set)
     )
       continue;
@@ -250,7 +250,7 @@ async function assertStageable(
   if ((state.decided?.epoch ?? 0) > epoch)
     throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
-  if (isAbandoned || isRefreshAbandonedOrContradicted(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
+  if (isAbandoned || hasRefreshFailed(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
@@ -281,7 +281,7 @@ function assertNoOpenVote(
   view: WalletState,
   epoch: number,
 ): void {
-  const open = findApprovedUnfinishedRefresh(node.name, state, view);
+  const open = findPendingSignedEpoch(node.name, state, view);
   if (open === undefined || open >= epoch || open <= view.committed) return;
   throw new QuorateError(
     'epoch-conflict',
@@ -293,7 +293,7 @@ function assertNoOpenVote(
 }
 
 /** Abandons earlier open attempts, which would keep the node waiting for shares that will never arrive. */
-async function abandonEarlier(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
+async function abandonEarlierAttempts(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
   const state = await requireNodeState(node);
   const earlier = [...view.epochs.values()]
     .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
@@ -307,7 +307,7 @@ async function abandonEarlier(wallet: Wallet, node: MpcNode, view: WalletState, 
   for (const one of earlier) await abandonShareRefresh(wallet, node, view, one.epoch);
 }
 
-async function store(
+async function storeShare(
   wallet: Wallet,
   node: MpcNode,
   view: WalletState,
@@ -335,7 +335,7 @@ async function store(
     );
   }
   const staged = await withDecryptedShare(wallet, node, epoch, (own) => {
-    if (isSame(own, header, share)) return { header: own.header, envelope: own.envelope };
+    if (isSameShare(own, header, share)) return { header: own.header, envelope: own.envelope };
     throw new QuorateError(
       'epoch-conflict',
       `${wallet.name}, epoch ${epoch}: this node has already stored a different share for this epoch`,
@@ -344,7 +344,7 @@ async function store(
       },
     );
   });
-  await signAndPublishEpochStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
+  await publishSignedStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
 }
 
 /** Enforces the limit on stored epochs. A revert is exempt: it is how a store full of bad epochs recovers. */
@@ -365,7 +365,7 @@ async function assertBelowEpochLimit(
   );
 }
 
-function isSame(own: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
+function isSameShare(own: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
   const sameHeader =
     serialiseCommonShareFields(own.header) === serialiseCommonShareFields(header) && own.header.index === header.index;
   return sameHeader && own.share.length === share.length && timingSafeEqual(own.share, share);

@@ -8,8 +8,8 @@ import {
 } from './refresh-confirmation-checks.ts';
 import {
   type ShareEpochState,
-  type RefreshConfirmationEvidence,
-  isRefreshAbandonedOrContradicted,
+  type ShareValidityEvidence,
+  hasRefreshFailed,
   isShareLost,
   type Wallet,
   type WalletState,
@@ -46,7 +46,7 @@ interface NodeStatus {
   /** The epochs for which the node signed contradictory statements. */
   readonly contradicted: readonly number[];
   /** The evidence with which the node confirmed the committed epoch. */
-  readonly evidence?: RefreshConfirmationEvidence;
+  readonly evidence?: ShareValidityEvidence;
 }
 
 /** A problem that needs an operator's attention, with the next step. */
@@ -68,7 +68,7 @@ const NO_ANOMALIES: NodeKvStoreAnomalies = { rolledBack: [], unknownSigners: [] 
 /**
  * Returns a view in which the share of a node with a rolled-back store counts as lost, until the node reports again.
  */
-export function markRolledBackSharesLost(view: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
+export function treatRollbacksAsShareLoss(view: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return view;
   const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
@@ -77,11 +77,11 @@ export function markRolledBackSharesLost(view: WalletState, { rolledBack }: Node
 }
 
 export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs = NO_ANOMALIES): WalletStatus {
-  const view = markRolledBackSharesLost(stated, signs);
+  const view = treatRollbacksAsShareLoss(stated, signs);
   const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = view.epochs.get(view.committed);
   const next = epochs.find(
-    (one) => one.epoch > view.committed && !isRefreshAbandonedOrContradicted(one) && one.staged.size > 0,
+    (one) => one.epoch > view.committed && !hasRefreshFailed(one) && one.staged.size > 0,
   )?.epoch;
   const where = (has: (epoch: ShareEpochState) => boolean): readonly number[] =>
     epochs.filter(has).map(({ epoch }) => epoch);
@@ -89,7 +89,7 @@ export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs =
   return {
     committed: view.committed,
     settled: current !== undefined && next === undefined && isSettled(wallet, view, current),
-    ...omitUndefined({ next, kept: keptRange(wallet, view), publicKey: staged?.header.commitment[0] }),
+    ...omitUndefined({ next, kept: findKeptEpochRange(wallet, view), publicKey: staged?.header.commitment[0] }),
     nodes: [...wallet.nodes.keys()].sort().map((node) => ({
       node,
       staged: where((one) => one.staged.has(node)),
@@ -114,7 +114,7 @@ function isSettled(wallet: Wallet, view: WalletState, current: ShareEpochState):
   return isBlocked || listNodesKeepingPreviousShare(wallet, view, current).length === 0;
 }
 
-function keptRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
+function findKeptEpochRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return undefined;
   const lastRetired = (node: string): number =>
@@ -145,9 +145,9 @@ export function listKvStoreAnomalyWarnings(
 
 export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): WalletStatusWarning[] {
   const current = view.epochs.get(view.committed);
-  if (current === undefined) return attemptAdvice(wallet, view);
+  if (current === undefined) return listSplitRefreshWarnings(wallet, view);
   const { epoch } = current;
-  const kept = keptRange(wallet, view);
+  const kept = findKeptEpochRange(wallet, view);
   const lost = listNodesWithLostShare(wallet, current);
   const missing = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
   const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
@@ -157,7 +157,7 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
   });
   return [
     ...lost.map((node): WalletStatusWarning => {
-      const text = `${node} cannot read its share of epoch ${epoch}. ${recoveryStep(wallet, current, node, kept?.last)}`;
+      const text = `${node} cannot read its share of epoch ${epoch}. ${describeRecoveryStep(wallet, current, node, kept?.last)}`;
       return { code: 'share-lost', severity: 'wrong', text };
     }),
     ...missing.map((node): WalletStatusWarning => {
@@ -165,16 +165,16 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
       const text = `${node} has no backup of epoch ${epoch}${other}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
     }),
-    ...(kept === undefined ? [] : [keptAdvice(wallet, view, current, kept)]),
+    ...(kept === undefined ? [] : [buildOldSharesWarning(wallet, view, current, kept)]),
     ...decisions,
-    ...attemptAdvice(wallet, view),
+    ...listSplitRefreshWarnings(wallet, view),
   ];
 }
 
 /** Warns if every node has staged a share but no epoch has all of them: the nodes would wait for each other forever. */
-function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
+function listSplitRefreshWarnings(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
   const open = [...epochs.values()].filter(
-    (one) => one.epoch > committed && !isRefreshAbandonedOrContradicted(one) && one.staged.size > 0,
+    (one) => one.epoch > committed && !hasRefreshFailed(one) && one.staged.size > 0,
   );
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
@@ -183,7 +183,7 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): Wall
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
-function recoveryStep(wallet: Wallet, current: ShareEpochState, node: string, kept: number | undefined): string {
+function describeRecoveryStep(wallet: Wallet, current: ShareEpochState, node: string, kept: number | undefined): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `On that node, run: ${restore}`;
   const revert =
@@ -200,7 +200,7 @@ function recoveryStep(wallet: Wallet, current: ShareEpochState, node: string, ke
     : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
 
-function keptAdvice(
+function buildOldSharesWarning(
   wallet: Wallet,
   view: WalletState,
   current: ShareEpochState,

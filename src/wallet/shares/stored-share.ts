@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import {
-  hashEpochStatementText,
+  sha256OfText,
   type ShareHeader,
   decryptSaltedShare,
   SHARE_ENVELOPE_FORMAT,
@@ -17,7 +17,7 @@ import {
   SHARE_READABILITY_STATEMENT_FORMAT,
   type Wallet,
 } from './share-version-state.ts';
-import { shareRefreshConflictError, signAndPublishEpochStatement } from './node-state.ts';
+import { shareRefreshConflictError, publishSignedStatement } from './node-state.ts';
 import type { MpcNode } from './mpc-node-types.ts';
 import {
   parseSignedNodeStatement,
@@ -57,7 +57,7 @@ export async function withDecryptedShare<T>(
     });
   }
   const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
-  if (typeof epoch !== 'number' && !isShareInCommitRecord(wallet, epoch, envelope, header)) {
+  if (typeof epoch !== 'number' && !isApprovedShare(wallet, epoch, envelope, header)) {
     throw shareRefreshConflictError(
       wallet,
       number,
@@ -68,7 +68,7 @@ export async function withDecryptedShare<T>(
   try {
     return await use({
       header,
-      envelope: hashEpochStatementText(envelope.text),
+      envelope: sha256OfText(envelope.text),
       salted,
       share: stripShareSalt(salted),
     });
@@ -116,7 +116,7 @@ export async function findShareLossError(
  * Reports whether an envelope holds the share named in the commit record. A restored share is encrypted again, so its
  * envelope differs, but its header, with the hash of the salted share, equals the staged one.
  */
-export function isShareInCommitRecord(
+export function isApprovedShare(
   wallet: Wallet,
   epoch: ShareEpochState,
   envelope: SignedNodeStatement,
@@ -126,7 +126,7 @@ export function isShareInCommitRecord(
   const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
     ({ node }) => node === envelope.node,
   )?.envelope;
-  if (named === hashEpochStatementText(envelope.text)) return true;
+  if (named === sha256OfText(envelope.text)) return true;
   return isDeepStrictEqual(findCommittedShareHeader(wallet, epoch, envelope.node), header);
 }
 
@@ -186,13 +186,13 @@ export async function publishShareAcknowledgement(
   node: MpcNode,
   { epoch, commit = '' }: ShareEpochState,
 ): Promise<void> {
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'acknowledged',
     serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch,
-      commit: hashEpochStatementText(commit),
+      commit: sha256OfText(commit),
     }),
   );
 }
@@ -209,7 +209,7 @@ export async function reportShareLostOrRestored(
 ): Promise<boolean> {
   if (isShareLost(view, node.name) !== readable) return false;
   const sequence = (view.readable.get(node.name)?.sequence ?? 0) + 1;
-  await signAndPublishEpochStatement(
+  await publishSignedStatement(
     node,
     'readable',
     serialiseNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, {

@@ -1,8 +1,8 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import type { RefreshConfirmationEvidence } from './share-version-state.ts';
+import type { ShareValidityEvidence } from './share-version-state.ts';
 
-type Algorithm = Extract<RefreshConfirmationEvidence, { type: 'signature' }>['algorithm'];
+type Algorithm = Extract<ShareValidityEvidence, { type: 'signature' }>['algorithm'];
 type Verify = (signature: Uint8Array, message: Uint8Array, key: Uint8Array) => boolean;
 
 const verifyEcdsa: Verify = (signature, message, key) => {
@@ -30,7 +30,7 @@ const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
 ];
 
 /** Returns the algorithm under which `signature` is valid for the message and public key, all in hexadecimal. */
-export function findValidSignatureAlgorithm(signature: string, message: string, key: string): Algorithm | undefined {
+export function findAlgorithmThatVerifies(signature: string, message: string, key: string): Algorithm | undefined {
   const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
   return ALGORITHMS.find(([, verify]) => tryVerify(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
 }

@@ -2,12 +2,12 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { listCurrentBackups, listNodesWithoutBackup } from './refresh-confirmation-checks.ts';
-import { hashEpochStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import { sha256OfText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
   type ShareEpochState,
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   isShareLost,
   isSignedByNode,
   type PublishedEpochStatement,
@@ -15,10 +15,10 @@ import {
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
-import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
-import { isShareInCommitRecord } from './stored-share.ts';
+import { mergeSignedStatements, countMissingSignedStatements } from './merge-epoch-statements.ts';
+import { isApprovedShare } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
-import { findKvStoreAnomalies, selectEpochStatementsToCopy } from './copy-epoch-statements.ts';
+import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './copy-epoch-statements.ts';
 import { listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
@@ -64,20 +64,20 @@ export async function verifyWallet(
       findings.push({ verdict, node, text: `cannot read its KV store: ${statements.message}` });
     } else lists.set(node, statements);
   }
-  const all = mergeVerifiedEpochStatements(wallet, ...lists.values());
-  const view = attempt(findings, () => computeWalletState(wallet, all));
+  const all = mergeSignedStatements(wallet, ...lists.values());
+  const view = runCheck(findings, () => computeWalletState(wallet, all));
   if (view === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, all));
   const epochs = listRelevantEpochs(view);
   for (const epoch of view.epochs.values()) {
-    if (epochs.includes(epoch) || epoch.epoch > view.committed) findings.push(...contradictions(epoch));
+    if (epochs.includes(epoch) || epoch.epoch > view.committed) findings.push(...listContradictionFindings(epoch));
   }
   if (view.committed === 0) findings.push({ verdict: 'open', text: 'no epoch is committed' });
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
     findings.push(...epochFindings(wallet, view, epoch));
     const headers = [...epoch.staged.values()].map(({ header }) => header);
-    const key = await publicFinding(findings, epoch, headers, checkPublic);
+    const key = await checkEpochCommitment(findings, epoch, headers, checkPublic);
     if (key !== undefined) keys.set(epoch.epoch, key);
     const named = headers[0]?.commitment[0];
     if (named !== undefined && !isSamePublicKey(named, wallet.publicKey ?? named)) {
@@ -116,7 +116,7 @@ function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareE
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;
-      if (epoch > committed) return !isRefreshAbandonedOrContradicted(one);
+      if (epoch > committed) return !hasRefreshFailed(one);
       return epoch === committed || (epoch === before && retired.size === 0);
     })
     .toSorted((a, b) => a.epoch - b.epoch);
@@ -128,8 +128,8 @@ function storeFindings(
   all: readonly PublishedEpochStatement[],
 ): WalletFinding[] {
   return [...lists].flatMap(([node, list]): WalletFinding[] => {
-    const rejected = attempt([], () => computeWalletState(wallet, list))?.rejected ?? 0;
-    const lacks = countMissingEpochStatements(wallet, list, selectEpochStatementsToCopy(node, all));
+    const rejected = runCheck([], () => computeWalletState(wallet, list))?.rejected ?? 0;
+    const lacks = countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, all));
     if (rejected > 0) {
       return [
         {
@@ -153,7 +153,7 @@ function storeFindings(
   });
 }
 
-function contradictions({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
+function listContradictionFindings({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
   const text =
     'this node signed two conflicting progress reports: its signing key may be stolen, or its state file or KV store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
@@ -168,13 +168,13 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: ShareEpochState
   };
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
-    const agreed = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
+    const agreed = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
     if (unstaged !== '') tell('open', `no new share has been stored by ${unstaged}`);
     else if (agreed !== undefined) tell('open', `all nodes have stored new shares; not yet approved by ${unsigned}`);
     return findings;
   }
   const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
-  const restated = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
+  const restated = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
   if (restated === undefined) {
     // Without all staged statements, the record's shares cannot be verified to belong together.
     if (findings.length === 0)
@@ -195,7 +195,7 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: ShareEpochState
   return findings;
 }
 
-async function publicFinding(
+async function checkEpochCommitment(
   findings: WalletFinding[],
   { epoch }: ShareEpochState,
   headers: readonly ShareHeader[],
@@ -231,7 +231,7 @@ function envelopeFindings(
   const unreadable: WalletFinding[] = [];
   const stored = new Map<number, SignedNodeStatement>();
   for (const one of envelopes) {
-    const read = attempt(unreadable, () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
+    const read = runCheck(unreadable, () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
     if (read !== undefined) stored.set(read.header.epoch, one);
   }
   const found = epochs.flatMap((view): WalletFinding[] => {
@@ -248,10 +248,10 @@ function envelopeFindings(
     if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch) || one.node !== node) {
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
     }
-    if (hashEpochStatementText(one.text) !== stated.envelope) {
+    if (sha256OfText(one.text) !== stated.envelope) {
       if (
         view.commit !== undefined &&
-        isShareInCommitRecord(wallet, view, one, parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
+        isApprovedShare(wallet, view, one, parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
       ) {
         return [
           {
@@ -287,7 +287,7 @@ function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
     });
 }
 
-function attempt<T>(findings: WalletFinding[], look: () => T, epoch?: number, node?: string): T | undefined {
+function runCheck<T>(findings: WalletFinding[], look: () => T, epoch?: number, node?: string): T | undefined {
   try {
     return look();
   } catch (error) {

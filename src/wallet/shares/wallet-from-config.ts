@@ -1,7 +1,7 @@
 import type { WalletConfig } from '../../config/config.ts';
 import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { hashEpochStatementText } from './envelope.ts';
+import { sha256OfText } from './envelope.ts';
 import type { Wallet } from './share-version-state.ts';
 
 /** Builds the wallet against which statements are verified from its section of quorate.yaml. */
@@ -27,5 +27,5 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
 /** Returns the hash by which statements refer to a backup's threshold and custodians. */
 export function hashBackupCustodianList({ threshold, custodians }: WalletBackupConfig): string {
   const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
-  return hashEpochStatementText(JSON.stringify([threshold, people]));
+  return sha256OfText(JSON.stringify([threshold, people]));
 }

@@ -41,7 +41,7 @@ export async function writeNodeTlsFiles(
   try {
     await ensurePrivateFolder(folder);
     // Write the trusted roots first, so that a node that starts now knows any new peer.
-    await replaceFile(join(folder, NODE_TLS_FILES.peers), bundle(peers));
+    await replaceFile(join(folder, NODE_TLS_FILES.peers), concatCertificates(peers));
     await pem.expose((bytes) => replaceFile(join(folder, NODE_TLS_FILES.node), bytes));
     return expires;
   } finally {
@@ -57,13 +57,13 @@ export async function issueNodeTlsJson(
 ): Promise<Secret> {
   const { pem } = await issueNodeCertificate(wallet, own, signer);
   try {
-    return Secret.fromText(JSON.stringify({ node: pem.exposeText(), peers: bundle(peers) }));
+    return Secret.fromText(JSON.stringify({ node: pem.exposeText(), peers: concatCertificates(peers) }));
   } finally {
     pem.wipe();
   }
 }
 
-const bundle = (peers: readonly NodeRootCertificate[]): string => peers.map(({ certificate }) => certificate).join('');
+const concatCertificates = (peers: readonly NodeRootCertificate[]): string => peers.map(({ certificate }) => certificate).join('');
 
 async function issueNodeCertificate(
   wallet: string,
@@ -112,10 +112,10 @@ export async function checkNodeTlsFiles(
   { own, peers }: NodeTrustRoots,
 ): Promise<{ readonly faults: readonly string[]; readonly expires?: Date }> {
   const file = join(folder, NODE_TLS_FILES.node);
-  const pem = await readSecretFile(file).catch(missing);
-  const trusted = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(missing);
+  const pem = await readSecretFile(file).catch(ignoreMissingFileError);
+  const trusted = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(ignoreMissingFileError);
   const faults =
-    trusted?.trim() === bundle(peers).trim()
+    trusted?.trim() === concatCertificates(peers).trim()
       ? []
       : [`${NODE_TLS_FILES.peers} does not contain the other nodes' pinned root certificates`];
   if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
@@ -140,6 +140,6 @@ export async function checkNodeTlsFiles(
   return { faults, expires };
 }
 
-function missing(error: unknown): undefined {
+function ignoreMissingFileError(error: unknown): undefined {
   if (!isQuorateError(error, 'file-missing')) throw error;
 }

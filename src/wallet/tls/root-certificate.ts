@@ -159,7 +159,7 @@ export async function loadNodeTrustRoots(
   const roots = await Promise.all(
     [...wallet.nodes].map(([name, key]) => verifyNodeRootCertificate(wallet.name, name, key, pinned.get(name) ?? '')),
   );
-  const shared = [...new Set(sharedNames(roots))];
+  const shared = [...new Set(findOverlappingNames(roots))];
   if (shared.length > 0) {
     throw new QuorateError(
       'policy',
@@ -175,7 +175,7 @@ export async function loadNodeTrustRoots(
 }
 
 /** Returns the names that two nodes' roots both cover. A name also covers its subdomains. */
-function sharedNames(roots: readonly NodeRootCertificate[]): readonly string[] {
+function findOverlappingNames(roots: readonly NodeRootCertificate[]): readonly string[] {
   const covers = (name: string, other: string): boolean => name === other || other.endsWith(`.${name}`);
   return roots.flatMap(({ node, names }) =>
     roots.flatMap((other) =>

@@ -1,17 +1,17 @@
 import * as v from 'valibot';
-import { type HashedBitSetIndex, hashToBitIndex } from './bit-set.ts';
+import { type BitIndex, hashToBitIndex } from './bit-set.ts';
 import { CorrelatedSpikeTracker, type CorrelatedSpikeGroup } from './correlated-spikes.ts';
 import {
-  logScaleToCount,
+  levelToRequestCount,
   identityStatisticsSchema,
   updateBaselineForDay,
   type IdentityUsageBaseline,
-  isOutlierLogScaleCount,
+  isOutlierLevel,
   MIN_BASELINE_DAYS,
-  countToLogScale,
+  requestCountToLevel,
   createIdentityBaseline,
   finiteNumberSchema,
-  getLongTermTypicalLogScaleCount,
+  getLongTermLevel,
 } from './identity-baseline.ts';
 import { SPIKE_THRESHOLD_BOUNDS, type RequestKind } from './request-kinds.ts';
 import { SeenSecretSet } from './seen-secrets.ts';
@@ -40,7 +40,7 @@ export interface RequestSpike {
   readonly among?: CorrelatedSpikeGroup;
 }
 
-export const allIdentitiesUsageBaselineSchema = v.strictObject({
+export const populationBaselineSchema = v.strictObject({
   tail: v.array(v.pipe(finiteNumberSchema, v.minValue(0))),
   week: v.array(v.tuple([finiteNumberSchema, finiteNumberSchema])),
   habits: v.array(
@@ -54,7 +54,7 @@ export const allIdentitiesUsageBaselineSchema = v.strictObject({
 });
 
 /** The baseline of all identities for one kind of request. */
-export class AllIdentitiesUsageBaseline {
+export class PopulationBaseline {
   readonly kind: RequestKind;
   readonly habits = new Map<string, IdentityUsageBaseline>();
   /** Number of identity-days completed since the last `learn`. */
@@ -92,12 +92,12 @@ export class AllIdentitiesUsageBaseline {
     const { kind } = this;
     const { name, peak: count, days, level } = habit;
     const limit = this.limit(habit, habit.hour);
-    const day = dayOf(habit.hour);
+    const day = hourToDay(habit.hour);
     if (count <= limit || (habit.told === day && count < 4 * habit.toldOf)) return undefined;
     const together = this.#crowd.join(id, at);
     habit.told = day;
     habit.toldOf = count;
-    const usual = days === 0 ? undefined : logScaleToCount(level);
+    const usual = days === 0 ? undefined : levelToRequestCount(level);
     const among = together.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: together } : {};
     return { kind, id, name, count, limit, usual, ...among };
   }
@@ -106,12 +106,12 @@ export class AllIdentitiesUsageBaseline {
   limit(habit: IdentityUsageBaseline | undefined, hour: number): number {
     const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
     const days = habit?.days ?? 0;
-    const own = habit === undefined || days === 0 ? 0 : getLongTermTypicalLogScaleCount(habit);
-    const highest = Math.max(gross, 2 * logScaleToCount(own));
+    const own = habit === undefined || days === 0 ? 0 : getLongTermLevel(habit);
+    const highest = Math.max(gross, 2 * levelToRequestCount(own));
     if (this.#factor === undefined) return highest;
     const share = Math.min(1, days / MIN_BASELINE_DAYS);
     const level = share * own + (1 - share) * Math.max(own, this.#newcomer);
-    return Math.min(highest, Math.max(floor, logScaleToCount(level + this.#week.at(hour) + Math.log(this.#factor))));
+    return Math.min(highest, Math.max(floor, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))));
   }
 
   /**
@@ -135,8 +135,8 @@ export class AllIdentitiesUsageBaseline {
 
   /** Advances the window. Secrets that leave it are marked as seen, unless they were part of a reported outlier. */
   #turn(habit: IdentityUsageBaseline, half: number): void {
-    const isLearnt = this.kind === 'secrets' && !(habit.told === dayOf(habit.hour) && this.#isFar(habit));
-    const learn = (place: HashedBitSetIndex): void => {
+    const isLearnt = this.kind === 'secrets' && !(habit.told === hourToDay(habit.hour) && this.#isFar(habit));
+    const learn = (place: BitIndex): void => {
       (habit.known ??= new SeenSecretSet()).add(place);
     };
     habit.window?.turn(half, isLearnt ? learn : undefined);
@@ -144,7 +144,7 @@ export class AllIdentitiesUsageBaseline {
   }
 
   #isFar(habit: IdentityUsageBaseline): boolean {
-    return isOutlierLogScaleCount(habit, Math.max(habit.high, countToLogScale(habit.peak)), this.#factor ?? 0);
+    return isOutlierLevel(habit, Math.max(habit.high, requestCountToLevel(habit.peak)), this.#factor ?? 0);
   }
 
   #meet(id: string, name: string, hour: number): IdentityUsageBaseline {
@@ -159,7 +159,7 @@ export class AllIdentitiesUsageBaseline {
    * cannot displace established identities.
    */
   #forget(): void {
-    const worth = ({ hour, days }: IdentityUsageBaseline): number => dayOf(hour) + Math.min(60, days);
+    const worth = ({ hour, days }: IdentityUsageBaseline): number => hourToDay(hour) + Math.min(60, days);
     const all = [...this.habits].sort(([, one], [, other]) => worth(one) - worth(other));
     for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
   }
@@ -167,12 +167,12 @@ export class AllIdentitiesUsageBaseline {
   /** Closes the hour in which the identity was last seen, and its day if the date has changed. */
   #endHour(habit: IdentityUsageBaseline, hour: number): void {
     if (!this.#crowd.wasThere(habit.hour)) {
-      const level = countToLogScale(habit.peak);
+      const level = requestCountToLevel(habit.peak);
       if (habit.days >= MIN_BASELINE_DAYS) this.#week.add(habit.hour, level - habit.level);
       habit.high = Math.max(habit.high, level - this.#week.at(habit.hour));
     }
-    const day = dayOf(habit.hour);
-    const isNextDay = dayOf(hour) > day;
+    const day = hourToDay(habit.hour);
+    const isNextDay = hourToDay(hour) > day;
     if (isNextDay && habit.high > 0) {
       const beyond = updateBaselineForDay(habit, day, this.#factor);
       if (beyond !== undefined) this.#tail.add(beyond);
@@ -180,13 +180,13 @@ export class AllIdentitiesUsageBaseline {
     if (isNextDay) {
       this.ended += 1;
       habit.high = 0;
-      habit.gap += (Math.min(60, dayOf(hour) - day) - habit.gap) / Math.min(10, habit.days + 1);
+      habit.gap += (Math.min(60, hourToDay(hour) - day) - habit.gap) / Math.min(10, habit.days + 1);
     }
     habit.hour = hour;
     habit.peak = 0;
   }
 
-  /** Returns the state in the format of `allIdentitiesUsageBaselineSchema`. */
+  /** Returns the state in the format of `populationBaselineSchema`. */
   save(): unknown {
     const habits = [...this.habits].map(([id, { name, window: _, known, ...counts }]) => ({
       id,
@@ -197,7 +197,7 @@ export class AllIdentitiesUsageBaseline {
     return { tail: this.#tail.save(), week: this.#week.save(), habits };
   }
 
-  restore({ tail, week, habits }: v.InferOutput<typeof allIdentitiesUsageBaselineSchema>): void {
+  restore({ tail, week, habits }: v.InferOutput<typeof populationBaselineSchema>): void {
     this.#tail = UpperTailEstimator.restore(tail);
     this.#week = WeeklyUsageProfile.restore(week);
     for (const { id, name, counts, known } of habits) {
@@ -206,4 +206,4 @@ export class AllIdentitiesUsageBaseline {
   }
 }
 
-const dayOf = (hour: number): number => Math.floor(hour / 24);
+const hourToDay = (hour: number): number => Math.floor(hour / 24);

@@ -1,11 +1,11 @@
 import * as v from 'valibot';
 import { SkewTolerantClock } from './skew-tolerant-clock.ts';
-import { logScaleToCount, type IdentityUsageBaseline } from './identity-baseline.ts';
+import { levelToRequestCount, type IdentityUsageBaseline } from './identity-baseline.ts';
 import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
 import {
   HOUR_MS,
-  AllIdentitiesUsageBaseline,
-  allIdentitiesUsageBaselineSchema,
+  PopulationBaseline,
+  populationBaselineSchema,
   type RequestSpike,
 } from './all-identities-usage-baseline.ts';
 
@@ -28,10 +28,10 @@ export interface IdentityBaselineSummary {
 const state = v.strictObject({
   ...{
     version: v.literal(1),
-    secrets: allIdentitiesUsageBaselineSchema,
-    credentials: allIdentitiesUsageBaselineSchema,
-    logins: allIdentitiesUsageBaselineSchema,
-    refusals: allIdentitiesUsageBaselineSchema,
+    secrets: populationBaselineSchema,
+    credentials: populationBaselineSchema,
+    logins: populationBaselineSchema,
+    refusals: populationBaselineSchema,
   },
 });
 
@@ -41,11 +41,11 @@ const state = v.strictObject({
  * within the configured rate.
  */
 export class UsageBaseline {
-  readonly #norms: Readonly<Record<RequestKind, AllIdentitiesUsageBaseline>> = {
-    secrets: new AllIdentitiesUsageBaseline('secrets'),
-    credentials: new AllIdentitiesUsageBaseline('credentials'),
-    logins: new AllIdentitiesUsageBaseline('logins'),
-    refusals: new AllIdentitiesUsageBaseline('refusals'),
+  readonly #norms: Readonly<Record<RequestKind, PopulationBaseline>> = {
+    secrets: new PopulationBaseline('secrets'),
+    credentials: new PopulationBaseline('credentials'),
+    logins: new PopulationBaseline('logins'),
+    refusals: new PopulationBaseline('refusals'),
   };
   readonly #clock = new SkewTolerantClock();
   readonly #falseAlarmsAMonth: number;
@@ -90,7 +90,7 @@ export class UsageBaseline {
   #normalOf(kind: RequestKind, id: string, habit: IdentityUsageBaseline): IdentityBaselineSummary {
     // The first hour of 1970 was on a Thursday.
     const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) => this.#norms[kind].limit(habit, hour + 4 * 24));
-    return { kind, id, name: habit.name, days: habit.days, usual: logScaleToCount(habit.level), limits };
+    return { kind, id, name: habit.name, days: habit.days, usual: levelToRequestCount(habit.level), limits };
   }
 
   /** Returns the state as JSON. */

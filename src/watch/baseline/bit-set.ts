@@ -2,15 +2,15 @@ const WORDS = 32;
 const SIZE = WORDS * 32;
 
 /** Estimated item count by number of set bits (linear counting): within 1 up to 40 items, within 3 % up to 1,000. */
-const ITEMS = Float64Array.from({ length: SIZE + 1 }, (_, set) =>
+const ESTIMATED_ITEM_COUNTS = Float64Array.from({ length: SIZE + 1 }, (_, set) =>
   Math.round(SIZE * Math.log(SIZE / (SIZE - Math.min(set, SIZE - 1)))),
 );
 
 /** The bit position, from 0 to 1,023, to which an item hashes. */
-export type HashedBitSetIndex = number;
+export type BitIndex = number;
 
 /** Hashes with FNV-1a and an extra mixing step, because only ten bits are used. */
-export function hashToBitIndex(text: string): HashedBitSetIndex {
+export function hashToBitIndex(text: string): BitIndex {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
@@ -23,22 +23,22 @@ export class HashedBitSet {
   size = 0;
 
   static items(size: number): number {
-    return ITEMS[size] ?? 0;
+    return ESTIMATED_ITEM_COUNTS[size] ?? 0;
   }
 
-  has(place: HashedBitSetIndex): boolean {
+  has(place: BitIndex): boolean {
     return ((this.#words[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
   }
 
   /** Sets a bit, and returns whether it was unset before. */
-  add(place: HashedBitSetIndex): boolean {
+  add(place: BitIndex): boolean {
     if (this.has(place)) return false;
     this.#words[place >>> 5] = (this.#words[place >>> 5] ?? 0) | (1 << (place & 31));
     this.size += 1;
     return true;
   }
 
-  forEach(use: (place: HashedBitSetIndex) => void): void {
+  forEach(use: (place: BitIndex) => void): void {
     if (this.size === 0) return;
     for (let word = 0; word < WORDS; word += 1) {
       if (this.#words[word] === 0) continue;

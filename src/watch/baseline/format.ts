@@ -39,10 +39,10 @@ export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]):
   if (all.length === 0)
     return ['No usage baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
   const people = [...groupBaselinesByIdentity(all).values()];
-  const busiest = people.toSorted((one, other) => sumOf(other) - sumOf(one)).slice(0, MAX_LISTED_IDENTITIES);
+  const busiest = people.toSorted((one, other) => sumTypicalPeaks(other) - sumTypicalPeaks(one)).slice(0, MAX_LISTED_IDENTITIES);
   const rows = busiest.map((normals) => [
-    shortened(normals[0]?.name ?? ''),
-    ...REQUEST_KINDS.map((kind) => cellOf(normals.find((one) => one.kind === kind))),
+    truncateName(normals[0]?.name ?? ''),
+    ...REQUEST_KINDS.map((kind) => formatBaselineCell(normals.find((one) => one.kind === kind))),
   ]);
   const rest = people.length - busiest.length;
   return [
@@ -63,10 +63,10 @@ export const groupBaselinesByIdentity = (
 export function formatWeeklyBaseline(normals: readonly IdentityBaselineSummary[]): string[] {
   const [first] = normals;
   if (first === undefined) return [];
-  return [shortened(first.name, 78), ...normals.flatMap((normal) => ['', ...kindLines(normal)])];
+  return [truncateName(first.name, 78), ...normals.flatMap((normal) => ['', ...formatRequestKind(normal)])];
 }
 
-function kindLines({ kind, days, usual, limits }: IdentityBaselineSummary): string[] {
+function formatRequestKind({ kind, days, usual, limits }: IdentityBaselineSummary): string[] {
   const [lowest, highest] = [Math.min(...limits), Math.max(...limits)];
   const isFlat = lowest > 0.8 * highest;
   const above = isFlat ? `alerts above ${highest}` : 'alerts above';
@@ -75,21 +75,21 @@ function kindLines({ kind, days, usual, limits }: IdentityBaselineSummary): stri
   const hours = Array.from({ length: 8 }, (_, index) => (index * 3).toString().padEnd(6)).join('');
   const week = DAYS.map((day, index) => {
     const ofDay = limits.slice(index * 24, index * 24 + 24);
-    return `  ${day}  ${ofDay.map((limit) => barOf((limit - lowest) / (highest - lowest)).repeat(2)).join('')}`;
+    return `  ${day}  ${ofDay.map((limit) => formatBar((limit - lowest) / (highest - lowest)).repeat(2)).join('')}`;
   });
-  const scale = `       ${barOf(0)} ${lowest}   ${barOf(1)} ${highest}`;
+  const scale = `       ${formatBar(0)} ${lowest}   ${formatBar(1)} ${highest}`;
   return [TITLES[kind], seen, `  UTC  ${hours.trimEnd()}`, ...week, scale];
 }
 
-const barOf = (height: number): string => BARS[Math.round(height * (BARS.length - 1))] ?? '';
+const formatBar = (height: number): string => BARS[Math.round(height * (BARS.length - 1))] ?? '';
 
-const cellOf = (normal: IdentityBaselineSummary | undefined): string =>
+const formatBaselineCell = (normal: IdentityBaselineSummary | undefined): string =>
   normal === undefined ? '-' : `${normal.usual} / ${Math.max(...normal.limits)}`;
 
-const sumOf = (normals: readonly IdentityBaselineSummary[]): number =>
+const sumTypicalPeaks = (normals: readonly IdentityBaselineSummary[]): number =>
   normals.reduce((sum, { usual }) => sum + usual, 0);
 
-function shortened(name: string, longest = 30): string {
+function truncateName(name: string, longest = 30): string {
   const text = sanitiseLogText(name);
   return text.length > longest ? `${text.slice(0, longest - 1)}…` : text;
 }

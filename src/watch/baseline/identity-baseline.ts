@@ -57,9 +57,9 @@ export function createIdentityBaseline(name: string, hour: number): IdentityUsag
   return { name, hour, peak: 0, ...levels, days: 0, gap: 1, told: 0, toldOf: 0, doubted: 0 };
 }
 
-export const countToLogScale = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
+export const requestCountToLevel = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
 
-export const logScaleToCount = (level: number): number =>
+export const levelToRequestCount = (level: number): number =>
   Math.max(0, Math.floor(Math.exp(level) - COUNT_SMOOTHING_OFFSET));
 
 /**
@@ -73,14 +73,14 @@ const getTypicalLevel = ({ level, last, before }: IdentityUsageBaseline): number
  * Returns the typical level, capped by the long-term level so that an attacker cannot raise it gradually without an
  * alert.
  */
-export const getLongTermTypicalLogScaleCount = (habit: IdentityUsageBaseline): number =>
+export const getLongTermLevel = (habit: IdentityUsageBaseline): number =>
   Math.min(getTypicalLevel(habit), habit.slow + MAX_LOG_DRIFT);
 
 /**
  * Reports whether a level is so far above the typical one that it is not learnt the first time.
  * @param factor as for `updateBaselineForDay`.
  */
-export const isOutlierLogScaleCount = (habit: IdentityUsageBaseline, level: number, factor: number): boolean =>
+export const isOutlierLevel = (habit: IdentityUsageBaseline, level: number, factor: number): boolean =>
   Math.exp(level - getTypicalLevel(habit)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
@@ -92,7 +92,7 @@ export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, 
   const { high, days } = habit;
   const isKnown = days >= MIN_BASELINE_DAYS;
   const beyond = Math.exp(high - getTypicalLevel(habit));
-  const wasFar = habit.told === day && isOutlierLogScaleCount(habit, high, factor);
+  const wasFar = habit.told === day && isOutlierLevel(habit, high, factor);
   // An alert was raised. One outlier may be an attack; a repeat after a second alert is taken as intended.
   if (wasFar && day - habit.doubted > 14) {
     habit.doubted = day;
@@ -105,8 +105,8 @@ export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, 
   } else if (days === 0) {
     habit.level = habit.slow = high;
   } else {
-    habit.level += towards(habit.level, high) / Math.min(SHORT_AVERAGE_DAYS, days + 1);
-    habit.slow += towards(habit.slow, high) / (days < SHORT_AVERAGE_DAYS ? days + 1 : LONG_AVERAGE_DAYS);
+    habit.level += clampDailyStep(habit.level, high) / Math.min(SHORT_AVERAGE_DAYS, days + 1);
+    habit.slow += clampDailyStep(habit.slow, high) / (days < SHORT_AVERAGE_DAYS ? days + 1 : LONG_AVERAGE_DAYS);
   }
   // The rise has been reported, so the long-term level may follow it.
   if (habit.told === day) habit.slow = Math.max(habit.slow, getTypicalLevel(habit));
@@ -117,5 +117,5 @@ export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, 
   return isKnown && !wasFar ? beyond : undefined;
 }
 
-const towards = (level: number, high: number): number =>
+const clampDailyStep = (level: number, high: number): number =>
   Math.max(-MAX_DAILY_LOG_STEP, Math.min(MAX_DAILY_LOG_STEP, high - level));

@@ -11,9 +11,9 @@ export class SkewTolerantClock {
   #skew = 0;
 
   at(time: number): number {
-    if (this.#now !== undefined && !near(time, this.#now)) {
-      if (near(time - this.#skew, this.#now)) return time - this.#skew;
-      if (this.#before !== undefined && near(time, this.#before)) {
+    if (this.#now !== undefined && !isWithinAnHour(time, this.#now)) {
+      if (isWithinAnHour(time - this.#skew, this.#now)) return time - this.#skew;
+      if (this.#before !== undefined && isWithinAnHour(time, this.#before)) {
         // Other servers continue at the time before the jump, so only one server's clock jumped.
         this.#skew = this.#now - time;
         this.#before = undefined;
@@ -27,4 +27,4 @@ export class SkewTolerantClock {
   }
 }
 
-const near = (one: number, other: number): boolean => Math.abs(one - other) <= HOUR_MS;
+const isWithinAnHour = (one: number, other: number): boolean => Math.abs(one - other) <= HOUR_MS;

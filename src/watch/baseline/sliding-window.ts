@@ -1,4 +1,4 @@
-import { HashedBitSet, type HashedBitSetIndex } from './bit-set.ts';
+import { HashedBitSet, type BitIndex } from './bit-set.ts';
 
 /** Half the length of the counting window. */
 export const HALF_SLIDING_WINDOW_MS = 5 * 60_000;
@@ -25,7 +25,7 @@ export class SlidingDistinctCounter {
    * Advances the window to `half`.
    * @param forget called with each item that leaves the window.
    */
-  turn(half: number, forget?: (place: HashedBitSetIndex) => void): void {
+  turn(half: number, forget?: (place: BitIndex) => void): void {
     if (half <= this.#half && half >= this.#half - MAX_LATE_HALF_WINDOWS) return;
     this.#drop(forget);
     if (half !== this.#half + 1) this.#drop(forget);
@@ -34,11 +34,11 @@ export class SlidingDistinctCounter {
   }
 
   /** Adds an item. Late items count too, since an attacker may want to hide exactly those. */
-  add(place: HashedBitSetIndex): void {
+  add(place: BitIndex): void {
     if (this.#now.add(place) && !this.#before.has(place)) this.#size += 1;
   }
 
-  #drop(forget?: (place: HashedBitSetIndex) => void): void {
+  #drop(forget?: (place: BitIndex) => void): void {
     if (forget !== undefined) this.#before.forEach(forget);
     this.#before.clear();
     [this.#now, this.#before] = [this.#before, this.#now];

@@ -41,7 +41,7 @@ export class UpperTailEstimator {
    */
   limit(share: number): number {
     const { start, above } = this.#top();
-    const threshold = valueOf(start - 0.5);
+    const threshold = getBucketValue(start - 0.5);
     const margin = 1 + 2 / Math.sqrt(above);
     const odds = (share * this.#weight) / above;
     if (!(odds < 1)) return threshold * margin;
@@ -55,7 +55,7 @@ export class UpperTailEstimator {
     let above = 0;
     let index = BUCKETS;
     while (index > 0 && above <= share * this.#weight) above += this.#buckets[(index -= 1)] ?? 0;
-    return valueOf(index + 0.5);
+    return getBucketValue(index + 0.5);
   }
 
   /** Returns the first bucket of the top 1 % and the weight of the values from there on. */
@@ -73,7 +73,7 @@ export class UpperTailEstimator {
     let higher = 1;
     for (let index = start; index < BUCKETS; index += 1) {
       const share = (this.#buckets[index] ?? 0) / above;
-      const excess = valueOf(index) - threshold;
+      const excess = getBucketValue(index) - threshold;
       higher -= share;
       mean += share * excess;
       weighted += share * excess * (higher + share / 2);
@@ -94,4 +94,4 @@ export class UpperTailEstimator {
   }
 }
 
-const valueOf = (index: number): number => Math.exp((index + LOWEST) * STEP);
+const getBucketValue = (index: number): number => Math.exp((index + LOWEST) * STEP);

@@ -63,7 +63,7 @@ export async function scanAuditLogsOnce(
   }
   const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
   assertReadableAuditLogs(alerts, logs);
-  show(context, alerts, logs, manual);
+  printScanResult(context, alerts, logs, manual);
   if (judged === 0)
     context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${EMPTY_LOG_HINT}`);
   const gaps = logs.flatMap(describeAuditLogGaps);
@@ -111,7 +111,7 @@ function assertReadableAuditLogs(alerts: readonly Alert[], logs: readonly AuditL
   });
 }
 
-function show(
+function printScanResult(
   { output }: CommandContext,
   alerts: readonly Alert[],
   logs: readonly AuditLogSummary[],

@@ -12,7 +12,7 @@ import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { openAuditLogsFromArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { formatAlertJson, formatAlertEvent } from '../alert-format.ts';
 import { AuditLogCanary } from '../audit-log-canary.ts';
-import { FindingsAwaitingCeremonyRecord, loadCeremonyRecordMatcher } from '../match-ceremony-records.ts';
+import { DeferredFindingQueue, loadCeremonyRecordMatcher } from '../match-ceremony-records.ts';
 import { findAlertExceptionsThatNeverMatch, findAlertRulesThatNeverMatch } from '../validate-rules-and-exceptions.ts';
 import { createAlertExceptionMatcher } from '../alert-exceptions.ts';
 import { ExpiringApiKeyRule } from '../expiring-api-keys.ts';
@@ -138,7 +138,7 @@ export const command = defineCommand({
         : await serveMetrics(parseMetricsAddress(values.metrics), () => metrics.text);
     const { records } = config ?? {};
     const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
-    const underWay = ceremonies === undefined ? undefined : new FindingsAwaitingCeremonyRecord(ceremonies);
+    const underWay = ceremonies === undefined ? undefined : new DeferredFindingQueue(ceremonies);
     const busy = (): QuorateError =>
       new QuorateError('usage', `another quorate watch process is using ${stateFile}`, {
         hint: 'Give each process a separate --state FILE.',

@@ -83,9 +83,9 @@ export class LogFileFollower {
     this.path = path;
     this.#newest = memory?.newest ?? now;
     if (memory !== undefined) this.#resume(memory);
-    else this.#segments = [...findUnreleased(path), path].flatMap((one) => open(one) ?? []).map(atEnd);
+    else this.#segments = [...findRotatedFileInUse(path), path].flatMap((one) => open(one) ?? []).map(seekToEnd);
     const segment = deleted === undefined ? undefined : open(deleted);
-    if (segment !== undefined) this.#segments.unshift(atEnd(segment));
+    if (segment !== undefined) this.#segments.unshift(seekToEnd(segment));
   }
 
   /** Returns the entries in up to the next megabyte, or undefined if there is no new data. */
@@ -116,7 +116,7 @@ export class LogFileFollower {
 
   /** `missing`: there is no file at the path. `deleted`: the server writes into a deleted file, or may do so. */
   get state(): 'there' | 'missing' | 'deleted' {
-    const current = statOf(this.path);
+    const current = statIfExists(this.path);
     const last = this.#segments.at(-1);
     if (current === undefined)
       return last !== undefined && fstatSync(last.descriptor).nlink === 0 ? 'deleted' : 'missing';
@@ -188,8 +188,8 @@ export class LogFileFollower {
         this.#addMissed();
       }
     }
-    const there = statOf(this.path);
-    if (there === undefined || this.#segments.some(({ id }) => id === idOf(there))) return;
+    const there = statIfExists(this.path);
+    if (there === undefined || this.#segments.some(({ id }) => id === getFileId(there))) return;
     this.#addMissed();
     const segment = open(this.path);
     if (segment !== undefined) this.#segments.push(segment);
@@ -262,15 +262,15 @@ export class LogFileFollower {
 }
 
 /** Finds the rotated file that a server still writes to if it got no SIGHUP: the log itself is then empty, or older. */
-function findUnreleased(log: string): string[] {
+function findRotatedFileInUse(log: string): string[] {
   try {
     accessSync(dirname(log), constants.R_OK);
   } catch {
     // A user who may read the log need not be allowed to list its folder.
     return [];
   }
-  const current = statOf(log);
-  const modified = (path: string): number => statOf(path)?.mtimeMs ?? 0;
+  const current = statIfExists(log);
+  const modified = (path: string): number => statIfExists(path)?.mtimeMs ?? 0;
   const rotated = listLogRotations(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
   const latest = rotated.toSorted((a, b) => modified(a) - modified(b)).slice(-1);
   return latest.filter((path) => current === undefined || current.size === 0 || modified(path) > current.mtimeMs);
@@ -284,7 +284,7 @@ function open(path: string): Segment | undefined {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw toFileError(path, error);
   }
-  const id = idOf(fstatSync(descriptor));
+  const id = getFileId(fstatSync(descriptor));
   return {
     descriptor,
     id,
@@ -297,7 +297,7 @@ function open(path: string): Segment | undefined {
 }
 
 /** Returns the segment positioned after its last complete line. */
-function atEnd(segment: Segment): Segment {
+function seekToEnd(segment: Segment): Segment {
   const { size } = fstatSync(segment.descriptor);
   const start = Math.max(0, size - READ_CHUNK_BYTES);
   const buffer = Buffer.alloc(size - start);
@@ -305,9 +305,9 @@ function atEnd(segment: Segment): Segment {
   return { ...segment, position: start + buffer.subarray(0, length).lastIndexOf(LINE_FEED) + 1 };
 }
 
-const idOf = ({ dev, ino }: Stats): string => `${dev}:${ino}`;
+const getFileId = ({ dev, ino }: Stats): string => `${dev}:${ino}`;
 
-const statOf = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
+const statIfExists = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
 
 /** Reports whether a file still has the same first line. */
 const hasSameFingerprint = ({ descriptor, head }: Segment): boolean =>

@@ -50,7 +50,7 @@ export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
   const folder = dirname(target);
   const found = (existsSync(folder) ? readdirSync(folder) : [])
     .filter((name) => name.startsWith(basename(target)))
-    .flatMap((name) => describe(name === basename(target) ? log : join(folder, name)) ?? []);
+    .flatMap((name) => fingerprintFile(name === basename(target) ? log : join(folder, name)) ?? []);
   // During copy-and-truncate, two files have the same fingerprint. The log itself is the complete one.
   const own = found.find(({ path }) => path === log);
   return found
@@ -58,7 +58,7 @@ export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
     .toSorted((a, b) => a.head.time - b.head.time);
 }
 
-function describe(path: string): FingerprintedLogFile | undefined {
+function fingerprintFile(path: string): FingerprintedLogFile | undefined {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(path, 'r');

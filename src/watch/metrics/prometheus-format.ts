@@ -11,17 +11,17 @@ export interface MetricFamily {
 }
 
 /** Formats metrics in the Prometheus text format 0.0.4. Only label values are untrusted and need escaping. */
-export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string => families.map(familyText).join('');
+export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string => families.map(formatMetricFamily).join('');
 
-function familyText({ name, type, help, samples }: MetricFamily): string {
-  const lines = samples.map(({ labels = {}, value }) => `${name}${labelText(labels)} ${value}\n`);
+function formatMetricFamily({ name, type, help, samples }: MetricFamily): string {
+  const lines = samples.map(({ labels = {}, value }) => `${name}${formatLabels(labels)} ${value}\n`);
   return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
 }
 
-function labelText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escaped(value)}"`);
+function formatLabels(labels: Readonly<Record<string, string>>): string {
+  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escapeLabelValue(value)}"`);
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
-const escaped = (value: string): string =>
+const escapeLabelValue = (value: string): string =>
   value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');

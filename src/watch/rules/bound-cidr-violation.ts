@@ -11,7 +11,7 @@ import {
 import { LruMap } from '../lru-map.ts';
 import {
   type AlertRuleTemplate,
-  createRequestFinding,
+  createFindingFromEntry,
   getNamespacedPath,
   getRequestMountPath,
   type WatchRule,
@@ -59,7 +59,7 @@ export function createBoundCidrViolationRule(): WatchRule {
       const [credential, what] = isLoginRequest(entry) ? describeLogin(entry, type, appRoles) : describeToken(entry);
       if (what === undefined) return;
       report(
-        createRequestFinding(ADVICE, entry, at, {
+        createFindingFromEntry(ADVICE, entry, at, {
           subject: `${credential} ${entry.request.remote_address ?? ''}`,
           what,
         }),

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { type AuditEntry, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type AlertRuleTemplate, createRequestFinding, stripLoginUsername, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createFindingFromEntry, stripLoginUsername, type WatchRule } from '../rule.ts';
 
 const ADVICE: AlertRuleTemplate = {
   rule: 'guessing',
@@ -31,7 +31,7 @@ export function createBruteForceRule(): WatchRule {
         known.set(key, now);
         if (now.count < FAILED_LOGIN_THRESHOLD) continue;
         const what = `${now.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
-        report(createRequestFinding(ADVICE, entry, at, { subject: key, what }));
+        report(createFindingFromEntry(ADVICE, entry, at, { subject: key, what }));
       }
     },
     ...known.memory,

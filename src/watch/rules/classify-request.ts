@@ -53,13 +53,13 @@ export function lookUpRequestCategory(entry: AuditEntry): VaultRequestCategory |
 }
 
 /** Caches the last result, because several rules classify the same entry in turn. */
-let last: { readonly entry: AuditEntry; readonly action: VaultRequestCategory } | undefined;
+let lastClassification: { readonly entry: AuditEntry; readonly action: VaultRequestCategory } | undefined;
 
 /** Classifies a request as ordinary use, or as a kind of administration. */
 export function classifyRequest(entry: AuditEntry): VaultRequestCategory {
-  if (last?.entry !== entry)
-    last = { entry, action: refine(entry, lookUpRequestCategory(entry) ?? classifyUnlisted(entry)) };
-  return last.action;
+  if (lastClassification?.entry !== entry)
+    lastClassification = { entry, action: refineCategory(entry, lookUpRequestCategory(entry) ?? classifyUnlisted(entry)) };
+  return lastClassification.action;
 }
 
 /**
@@ -79,7 +79,7 @@ const KV_SETTINGS = /^(?:max_versions|cas_required|metadata_cas_required|delete_
 const KEY_CRL = /-[\da-f]{32,40}-(\d{10})$/;
 
 /** Refines the category of requests that the path alone does not determine. */
-function refine(entry: AuditEntry, action: VaultRequestCategory): VaultRequestCategory {
+function refineCategory(entry: AuditEntry, action: VaultRequestCategory): VaultRequestCategory {
   const { operation, data, path } = entry.request;
   const type = getRequestMountType(entry);
   // In a KV engine of version 1, `config` is the name of a secret.

@@ -5,13 +5,13 @@ import {
   type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
-  createRequestFinding,
+  createFindingFromEntry,
   getNamespacedPath,
   isWriteRequest,
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
 
 /**
  * Creates a rule from `quorate.yaml`, which reports requests for the given paths.
@@ -23,7 +23,7 @@ export function createCustomRule(
 ): WatchRule {
   const advice: AlertRuleTemplate = { rule: name, severity, why, next, quiet: 3600 };
   const pattern = compilePathPatterns(paths);
-  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
+  const subjectFor = createChangeKeyBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {
@@ -32,7 +32,7 @@ export function createCustomRule(
       if (!(operations?.some((one) => one === operation) ?? true)) return;
       if (pattern.test(path)) {
         const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, path);
-        report(createRequestFinding(advice, entry, at, { subject, what: describeAuditedRequest(entry) }));
+        report(createFindingFromEntry(advice, entry, at, { subject, what: describeAuditedRequest(entry) }));
         return;
       }
       const [mount, secret] = hasWarned ? [] : splitKvPath(entry);

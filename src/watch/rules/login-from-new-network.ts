@@ -2,7 +2,7 @@ import { isIPv4 } from 'node:net';
 import * as v from 'valibot';
 import { getClientIdentity, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type AlertRuleTemplate, createRequestFinding, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createFindingFromEntry, type WatchRule } from '../rule.ts';
 
 const ADVICE: AlertRuleTemplate = {
   rule: 'new-network',
@@ -43,7 +43,7 @@ export function createNewNetworkRule(): WatchRule {
       if (networks.length === 1) return;
       const what = `first login of this identity from the network ${network}`;
       const releasedWhat = `a login from ${network}, where it never came from`;
-      report(createRequestFinding(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
     },
     ...known.memory,
   };

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { getClientIdentity } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type AlertRuleTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createFindingFromEntry, getNamespacedPath, type WatchRule } from '../rule.ts';
 import type { WalletSharePathDetector } from './wallet-share-paths.ts';
 
 const ADVICE: AlertRuleTemplate = {
@@ -31,7 +31,7 @@ export function createMultipleShareAccessRule(shares: WalletSharePathDetector): 
       if (!isKnown && places.length < MAX_STORES_PER_IDENTITY) places.push(store);
       if (places.length < 2) return;
       const what = `key shares of ${places.length} nodes of the wallet ${wallet}, the last at ${path}`;
-      report(createRequestFinding(ADVICE, entry, at, { subject: `${who} ${wallet}`, what, labels: { wallet } }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${who} ${wallet}`, what, labels: { wallet } }));
     },
     ...known.memory,
   };

@@ -2,12 +2,12 @@ import {
   type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
-  createRequestFinding,
+  createFindingFromEntry,
   isWriteRequest,
   type WatchRule,
 } from '../rule.ts';
 import type { PrivilegedRequestCategory } from './vault-path-categories.ts';
-import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
@@ -32,7 +32,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports requests that bypass policies, and refused attempts. */
 export function createPrivilegedPathRule(): WatchRule {
-  const subjectFor = createConfigChangeDeduplicationKeyBuilder();
+  const subjectFor = createChangeKeyBuilder();
   const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,
@@ -42,7 +42,7 @@ export function createPrivilegedPathRule(): WatchRule {
       // A dump of the raw storage is thousands of reads, and one alert.
       const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, description);
       report(
-        createRequestFinding(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
+        createFindingFromEntry(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
       );
     },
   };

@@ -1,4 +1,4 @@
-import { type AlertRuleTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createFindingFromEntry, getNamespacedPath, type WatchRule } from '../rule.ts';
 
 const ADVICE: AlertRuleTemplate = {
   rule: 'root-token',
@@ -13,6 +13,6 @@ export const rootTokenRule: WatchRule = {
   see(entry, at, report) {
     if (entry.auth?.policies?.includes('root') !== true) return;
     const what = `a root token is in use, last for ${entry.request.operation} ${getNamespacedPath(entry)}`;
-    report(createRequestFinding(ADVICE, entry, at, { subject: entry.auth.accessor ?? '', what }));
+    report(createFindingFromEntry(ADVICE, entry, at, { subject: entry.auth.accessor ?? '', what }));
   },
 };

@@ -3,7 +3,7 @@ import {
   type AlertRuleTemplate,
   buildAlertDeduplicationKey,
   describeAuditedRequest,
-  createRequestFinding,
+  createFindingFromEntry,
   getNamespacedPath,
   type WatchRule,
 } from '../rule.ts';
@@ -33,7 +33,7 @@ export function createNonOwnerShareAccessRule(
       if (hasMpcNodePolicy(entry, wallet) && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
       const what = `a key share of the wallet ${wallet}: ${describeAuditedRequest(entry)}`;
       const subject = buildAlertDeduplicationKey(entry, `${entry.request.operation} ${getNamespacedPath(entry)}`);
-      report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { wallet } }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject, what, labels: { wallet } }));
     },
   };
 }

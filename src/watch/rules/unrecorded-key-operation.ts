@@ -4,7 +4,7 @@ import { LruMap } from '../lru-map.ts';
 import {
   type AlertRuleTemplate,
   buildAlertDeduplicationKey,
-  createRequestFinding,
+  createFindingFromEntry,
   isWriteRequest,
   type WatchRule,
 } from '../rule.ts';
@@ -46,7 +46,7 @@ export function createUnrecordedKeyOperationRule(): WatchRule {
           ? buildAlertDeduplicationKey(entry, kind)
           : `${kind} ${begun.get(kind, () => '')}`.trim();
       const what = `${operation}: ${call} ${path}${refused ? ', which was refused' : ''}`;
-      report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { operation } }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject, what, labels: { operation } }));
     },
     ...begun.memory,
   };

@@ -6,7 +6,7 @@ import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
 import { groupChecksByPhase } from '../../../src/ceremony/record/report-check-results.ts';
 import { summariseCeremony } from '../../../src/ceremony/record/report-summary.ts';
 import { readValidRecord } from '../../../src/ceremony/record/read.ts';
-import { markup } from '../../../src/core/html.ts';
+import { safeHtml } from '../../../src/core/html.ts';
 import { renderCeremonyReport } from '../../../src/ceremony/record/report.ts';
 import { digestToPgpWords } from '../../../src/ceremony/record/pgp-word-list.ts';
 import { accepted, closed, digestOf, everything, opened, temporary, writeRecord } from './samples.ts';
@@ -164,7 +164,7 @@ describe('the report', () => {
 });
 
 test('values are escaped wherever they stand', () => {
-  expect(markup`<a title="${`"><b>'&`}">${['<', 1, null, undefined, markup`<i>`]}</a>`.text).toBe(
+  expect(safeHtml`<a title="${`"><b>'&`}">${['<', 1, null, undefined, safeHtml`<i>`]}</a>`.text).toBe(
     '<a title="&quot;&gt;&lt;b&gt;&#39;&amp;">&lt;1<i></a>',
   );
 });

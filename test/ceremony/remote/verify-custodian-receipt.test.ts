@@ -4,7 +4,7 @@ import {
   isReceiptForEarlierInvitation,
   type AuthorisedReceiptSigner,
 } from '../../../src/ceremony/remote/verify-custodian-receipt.ts';
-import { INVITATION_SENT_RECORD_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
+import { INVITATION_CHECK_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
 import type { CustodianReceiptBody } from '../../../src/ceremony/remote/custodian-receipt.ts';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
@@ -24,7 +24,7 @@ const signers: readonly AuthorisedReceiptSigner[] = [
 function runOf(...handedOut: readonly CeremonyInvitation[]): Pick<CeremonyContext, 'events' | 'cluster'> {
   const events = handedOut.map((one) => ({
     event: 'check',
-    code: INVITATION_SENT_RECORD_CODE,
+    code: INVITATION_CHECK_CODE,
     ok: true,
     finding: 'invited',
     facts: { digest: hashCeremonyInvitation(one), give: one.task.give, step: one.step.id, nonce: one.task.nonce },

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { VALID_SHARES_CHECK_CODE } from '../../../src/ceremony/record/issued-shares.ts';
+import { VALID_SHARE_SET_CHECK } from '../../../src/ceremony/record/issued-shares.ts';
 import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
 
 const started: RecordEvent = {
@@ -18,7 +18,7 @@ const ended = (reason: 'refused' | 'not given'): RecordEvent => ({
 });
 const live = (set: string): RecordEvent => ({
   event: 'check',
-  code: VALID_SHARES_CHECK_CODE,
+  code: VALID_SHARE_SET_CHECK,
   ok: true,
   finding: 'a test',
   facts: { set, by: '' },

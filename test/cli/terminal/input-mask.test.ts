@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ExpectedPromptInput } from '../../../src/cli/terminal/terminal.ts';
 import {
-  createEnteredSecretHistory,
-  createVisibleInputLengthCheck,
+  createSecretRecogniser,
+  createSafePrefixMeasure,
   looksLikePassword,
   checkPromptAnswerForSecret,
   maskInput,
@@ -18,12 +18,12 @@ const token = 's.Qm7kZp2VxT9bLrN4cWdYhJ3e';
 
 /** The most that is ever seen of a text on its way in, by key or by paste. */
 function seenOf(expected: ExpectedPromptInput, text: string): number {
-  const known = createVisibleInputLengthCheck(expected);
+  const known = createSafePrefixMeasure(expected);
   return Math.max(...Array.from(text, (_, at) => maskInput(text.slice(0, at + 1), known).replaceAll('*', '').length));
 }
 
 const shows = (expected: ExpectedPromptInput, text: string): boolean =>
-  maskInput(text, createVisibleInputLengthCheck(expected)) === text;
+  maskInput(text, createSafePrefixMeasure(expected)) === text;
 
 describe('what is seen of an answer', () => {
   let folder: string;
@@ -58,7 +58,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path as far as it leads to something', () => {
-    const seen = (text: string): string => maskInput(text, createVisibleInputLengthCheck({ path: folder }));
+    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: folder }));
     expect(['al', 'ali', 'alice.share', 'alix', 'records/bo.', './records/bo.pgp', 'records/x1'].map(seen)).toEqual([
       '**',
       'ali',
@@ -72,7 +72,7 @@ describe('what is seen of an answer', () => {
 
   it('is a path in the syntax of a shell as far as it leads to something', () => {
     const seen = (text: string): string =>
-      maskInput(text, createVisibleInputLengthCheck({ path: '/' }, { HOME: folder }));
+      maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
     expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
       '~/alice.share ',
       '"$HOME/records/bo.pgp"',
@@ -97,7 +97,7 @@ describe('what is seen of an answer', () => {
 });
 
 it('tells what went astray from an answer', () => {
-  const hidden = createEnteredSecretHistory();
+  const hidden = createSecretRecogniser();
   hidden.add(' 4711 ');
   expect(checkPromptAnswerForSecret('4711', hidden)).toContain('hidden');
   expect(checkPromptAnswerForSecret('bag 4711', hidden)).toContain('hidden');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { diffLines, writtenFieldMatchesVault } from '../../../src/core/documents/diff.ts';
+import { diffLines, fieldMatchesReadBack } from '../../../src/core/documents/diff.ts';
 
 const text = fc
   .array(fc.constantFrom('a', 'b', 'c', 'path "x" {}'), { maxLength: 12 })
@@ -50,6 +50,6 @@ describe('a field that a server gives back', () => {
     ['path', 'auth/approle', { path: 'auth/approle/login' }, false],
     ['name', '007', { name: '7' }, false],
   ])('%s: %j and %j', (key, written, fields, same) => {
-    expect(writtenFieldMatchesVault(key, written, fields)).toBe(same);
+    expect(fieldMatchesReadBack(key, written, fields)).toBe(same);
   });
 });

@@ -9,7 +9,7 @@ import {
   listPath,
   readPath,
 } from '../../../src/vault/api/commands.ts';
-import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../../src/vault/api/endpoints.ts';
+import { CUSTOM_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../../src/vault/api/endpoints.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -179,7 +179,7 @@ describe("node-vault's table", () => {
   });
 
   it('has no command that quorate adds, by name or by request', () => {
-    const duplicates = Object.entries(ADDED_ENDPOINTS).filter(
+    const duplicates = Object.entries(CUSTOM_ENDPOINTS).filter(
       ([name, [method, path]]) =>
         name in nodeVaultCommands ||
         Object.values(nodeVaultCommands).some((command) => command.method === method && command.path === path),

@@ -1,12 +1,12 @@
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   computeWalletState,
 } from '../../../src/wallet/shares/share-version-state.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
-import { stageRevertToEarlierShare } from '../../../src/wallet/shares/stage-new-share.ts';
+import { prepareShareRevert } from '../../../src/wallet/shares/stage-new-share.ts';
 import { parseSignedNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
@@ -183,7 +183,7 @@ class History {
     const platform = this.#platform;
     const to = 1 + this.#below(platform.view().committed);
     for (const name of platform.setup.nodes)
-      await attempt(() => stageRevertToEarlierShare(platform.wallet, platform.node(name), to));
+      await attempt(() => prepareShareRevert(platform.wallet, platform.node(name), to));
   }
 
   async #restore(name: string): Promise<void> {
@@ -254,7 +254,7 @@ async function recover(platform: Platform): Promise<Recovery[]> {
       platform.relay([name]);
       await (backup
         ? platform.restore(backup, { goBack: true })
-        : stageRevertToEarlierShare(platform.wallet, platform.node(name), epoch));
+        : prepareShareRevert(platform.wallet, platform.node(name), epoch));
       used.add(backup ? 'go back' : 'revert');
     }
     await platform.settle();
@@ -265,7 +265,7 @@ async function recover(platform: Platform): Promise<Recovery[]> {
 /** `shares refresh --abandon` for each epoch that `status` shows in progress, on a node that has not signed it. */
 async function abandonOpen(platform: Platform): Promise<void> {
   const { epochs, committed } = platform.view();
-  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isRefreshAbandonedOrContradicted(one));
+  const open = [...epochs.values()].filter((one) => one.epoch > committed && !hasRefreshFailed(one));
   for (const { epoch } of open.toSorted((a, b) => a.epoch - b.epoch)) {
     for (const name of platform.setup.nodes)
       await attempt(() => abandonRefreshOrLostShare(platform.wallet, platform.node(name), epoch));

@@ -1,8 +1,8 @@
 import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
 import type { BackupManifest } from '../../../src/wallet/backup/manifest.ts';
 import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/restore.ts';
-import { loadSharesAtNodeBoot, type DecryptedBootShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
+import { loadSharesAtNodeBoot, type LoadedKeyShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { sha256OfText } from '../../../src/wallet/shares/envelope.ts';
 import {
   type ShareEpochState,
   getVerifiedStatementEpoch,
@@ -11,13 +11,13 @@ import {
   type WalletState,
 } from '../../../src/wallet/shares/share-version-state.ts';
 import {
-  mergeVerifiedEpochStatements,
-  addEpochStatementsToList,
+  mergeSignedStatements,
+  addSignedStatements,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/mpc-node-types.ts';
-import { selectEpochStatementsToCopy } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { selectSignedStatementsToCopy } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
@@ -123,7 +123,7 @@ export class Platform {
   view(): WalletState {
     return computeWalletState(
       this.wallet,
-      mergeVerifiedEpochStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
+      mergeSignedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
     );
   }
 
@@ -133,11 +133,11 @@ export class Platform {
   }
 
   relay(targets: readonly string[] = this.setup.nodes): void {
-    const known = mergeVerifiedEpochStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
+    const known = mergeSignedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
     for (const name of targets) {
       const disk = this.disk(name);
-      const more = selectEpochStatementsToCopy(name, known).filter((one) => !disk.statements.includes(one));
-      if (more.length > 0) disk.statements = addEpochStatementsToList(this.wallet, disk.statements, more);
+      const more = selectSignedStatementsToCopy(name, known).filter((one) => !disk.statements.includes(one));
+      if (more.length > 0) disk.statements = addSignedStatements(this.wallet, disk.statements, more);
     }
   }
 
@@ -184,8 +184,8 @@ export class Platform {
   async boot(
     names: readonly string[],
     { dryRun = false } = {},
-  ): Promise<{ share: DecryptedBootShare; names: string[] }[]> {
-    const groups = new Map<string, { share: DecryptedBootShare; names: string[] }>();
+  ): Promise<{ share: LoadedKeyShare; names: string[] }[]> {
+    const groups = new Map<string, { share: LoadedKeyShare; names: string[] }>();
     for (const name of names) {
       await attempt(async () => {
         const disk = dryRun ? copyOf(this.disk(name)) : this.disk(name);
@@ -294,7 +294,7 @@ export class Platform {
     return {
       wallet: this.wallet.name,
       epoch,
-      commit: hashEpochStatementText(commit),
+      commit: sha256OfText(commit),
       manifest: HASH,
       custodians: HASH,
       copies,

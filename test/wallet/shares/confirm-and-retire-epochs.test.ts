@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
+import { sha256OfText } from '../../../src/wallet/shares/envelope.ts';
 import {
   type ShareEpochState,
   computeWalletState,
@@ -13,7 +13,7 @@ import {
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { confirmEpoch, publishBackupReport } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
-import { stageRevertToEarlierShare } from '../../../src/wallet/shares/stage-new-share.ts';
+import { prepareShareRevert } from '../../../src/wallet/shares/stage-new-share.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import { copyOf, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
 
@@ -159,7 +159,7 @@ describe('retirement', () => {
     const report = {
       wallet: wallet.name,
       epoch: 2,
-      commit: hashEpochStatementText(commit),
+      commit: sha256OfText(commit),
       manifest: HASH,
       copies: [{ offDisk: true }],
     };
@@ -203,7 +203,7 @@ describe('retirement', () => {
 
   it('stops once a node is going back', async () => {
     const { wallet, north, settle, held } = await allConfirmed();
-    await stageRevertToEarlierShare(wallet, north.over(), 1);
+    await prepareShareRevert(wallet, north.over(), 1);
     await settle();
     expect(held()).toEqual([
       [1, 2, 3],
@@ -226,22 +226,22 @@ describe('going back', () => {
   it('takes all nodes, and gives them the earlier shares as a new epoch', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageRevertToEarlierShare(wallet, north.over(), 1);
+    await prepareShareRevert(wallet, north.over(), 1);
     await settle();
     expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([{ epoch: 3 }]);
-    await stageRevertToEarlierShare(wallet, south.over(), 1);
+    await prepareShareRevert(wallet, south.over(), 1);
     await settle();
     expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([
       { epoch: 4, share: shareOf('north', 1) },
     ]);
-    expect(await stageRevertToEarlierShare(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
+    expect(await prepareShareRevert(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
   });
 
   it('is not committed when the nodes go to different epochs', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageRevertToEarlierShare(wallet, north.over(), 1);
-    await stageRevertToEarlierShare(wallet, south.over(), 2);
+    await prepareShareRevert(wallet, north.over(), 1);
+    await prepareShareRevert(wallet, south.over(), 2);
     await fails(settle(), 'epoch-conflict');
   });
 
@@ -269,10 +269,10 @@ describe('going back', () => {
       expect(await runNextRefreshStep(wallet, north.over())).toMatchObject({ did });
     Object.assign(north.disk, { envelopes, statements });
     carry();
-    await fails(stageRevertToEarlierShare(wallet, north.over(), 1), 'epoch-stale');
+    await fails(prepareShareRevert(wallet, north.over(), 1), 'epoch-stale');
     expect(await republishCommitRecord(wallet, north.over())).toBe(2);
     await settle();
-    for (const node of all) await stageRevertToEarlierShare(wallet, node.over(), 1);
+    for (const node of all) await prepareShareRevert(wallet, node.over(), 1);
     await settle();
     expect((await loadSharesAtNodeBoot(wallet, north.over())).shares).toMatchObject([
       { epoch: 3, share: shareOf('north', 1) },

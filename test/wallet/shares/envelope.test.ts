@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import * as v from 'valibot';
 import {
   type ShareHeader,
-  hashEpochStatementText,
+  sha256OfText,
   MAX_MPC_SHARE_BYTES,
   decryptSaltedShare,
   encryptShareEnvelope,
@@ -51,7 +51,7 @@ describe('an envelope', () => {
     const vector = v.parse(vectorSchema, JSON.parse(await readFile(file, 'utf8')));
     const share = await openShare(vector.signed.text, createDecryptorFromPem(vector.encryptionKey));
     expect(new TextDecoder().decode(share)).toBe(vector.share);
-    expect(hashEpochStatementText(vector.signed.text)).toBe(vector.hash);
+    expect(sha256OfText(vector.signed.text)).toBe(vector.hash);
     expect(isStatementSignedWithKey(SHARE_ENVELOPE_FORMAT.format, vector.signed, vector.pinned)).toBe(true);
     const signer = createSignerFromPem(vector.signingKey);
     expect(await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, vector.signed.text, 'north', signer)).toEqual(

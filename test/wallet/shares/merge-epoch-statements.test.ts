@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
 import {
-  mergeVerifiedEpochStatements,
-  countMissingEpochStatements,
-  addEpochStatementsToList,
+  mergeSignedStatements,
+  countMissingSignedStatements,
+  addSignedStatements,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { collectEpochStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { collectSignedStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import { makeWorld } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 
@@ -31,7 +31,7 @@ describe('what nobody pinned signed', () => {
     expect(south.disk.statements).not.toContainEqual(forged);
     expect(north.disk.statements).toContainEqual(forged);
     expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'signed', epoch: 1 });
-    const seen = await collectEpochStatements(
+    const seen = await collectSignedStatements(
       wallet,
       [north, south].map((node) => ({ node: node.over().name, store: node.over().store })),
     );
@@ -50,7 +50,7 @@ describe('what nobody pinned signed', () => {
     const [one] = north.disk.statements;
     if (one === undefined) throw new Error('there are some');
     const forged = { ...one, text: one.text.replace('"threshold":2', '"threshold":1') };
-    expect(() => addEpochStatementsToList(wallet, north.disk.statements, [forged])).toThrow(
+    expect(() => addSignedStatements(wallet, north.disk.statements, [forged])).toThrow(
       expect.objectContaining({ code: 'statement-invalid' }),
     );
   });
@@ -60,9 +60,9 @@ describe('what nobody pinned signed', () => {
     await move(1);
     const { disk } = north;
     const nodes = new Map([...wallet.nodes, ['south', makeWorld(['south'], 1).wallet.nodes.get('south') ?? '']]);
-    const merged = addEpochStatementsToList({ ...wallet, nodes }, disk.statements, []);
+    const merged = addSignedStatements({ ...wallet, nodes }, disk.statements, []);
     expect(merged).toHaveLength(disk.statements.length);
-    expect(countMissingEpochStatements(wallet, merged, south.disk.statements)).toBe(0);
+    expect(countMissingSignedStatements(wallet, merged, south.disk.statements)).toBe(0);
   });
 });
 
@@ -81,7 +81,7 @@ describe('what was said of epochs that all nodes have left behind', () => {
       expect(epochsIn(wallet, disk.statements)).toEqual([5, 6]);
       expect(disk.statements).toHaveLength(length);
     }
-    south.disk.statements = addEpochStatementsToList(wallet, south.disk.statements, old);
+    south.disk.statements = addSignedStatements(wallet, south.disk.statements, old);
     expect(epochsIn(wallet, south.disk.statements)).toEqual([5, 6]);
     // A store that was brought back gets all that its node needs.
     north.disk.statements = old;
@@ -100,7 +100,7 @@ describe('what was said of epochs that all nodes have left behind', () => {
     carry();
     await runNextRefreshStep(wallet, north.over());
     carry();
-    expect(epochsIn(wallet, mergeVerifiedEpochStatements(wallet, north.disk.statements))).toEqual([1, 2, 3]);
+    expect(epochsIn(wallet, mergeSignedStatements(wallet, north.disk.statements))).toEqual([1, 2, 3]);
     await runNextRefreshStep(wallet, south.over());
     carry();
     // The last retirement stays until there is a later one.

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { listUnconfirmedNodes } from '../../../src/wallet/shares/refresh-confirmation-checks.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/share-version-state.ts';
-import { openFileNodeKeys, openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts';
+import { openNodeKeyFiles, openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts';
 import { createKvShareStore } from '../../../src/wallet/shares/kv-store.ts';
 import { type CuttingProxy, type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
@@ -133,7 +133,7 @@ export async function strikable(wallet: TestWallet): Promise<StruckWallet> {
       const settled = await wallet.json(['shares', 'refresh', 'treasury']);
       if (settled.status !== 0) throw new Error(`the move is not settled: ${settled.stderr}`);
       for (const name of NODES) {
-        const kept = await (await openFileNodeKeys(join(wallet.folder, name), 'treasury')).epochs();
+        const kept = await (await openNodeKeyFiles(join(wallet.folder, name), 'treasury')).epochs();
         if (kept.join() !== epoch.toString()) throw new Error(`${name} keeps the keys of epochs ${kept.join()}`);
       }
       const held = await judge(wallet);
@@ -297,7 +297,7 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
       dropEnvelope: nothing,
     };
     const state = { ...openNodeStateFile(home, 'treasury'), write: nothing };
-    const keys = await openFileNodeKeys(home, 'treasury');
+    const keys = await openNodeKeyFiles(home, 'treasury');
     const statements = await store.statements();
     const node = { name, store: { ...store, statements: () => Promise.resolve(statements) }, state, keys };
     const { shares } = await loadSharesAtNodeBoot(pinned, node);

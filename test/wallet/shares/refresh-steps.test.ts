@@ -2,7 +2,7 @@ import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import {
-  hashEpochStatementText,
+  sha256OfText,
   encryptShareEnvelope,
   SHARE_ENVELOPE_FORMAT,
 } from '../../../src/wallet/shares/envelope.ts';
@@ -121,7 +121,7 @@ describe('a node', () => {
         const { header } = parseNodeStatement(SHARE_ENVELOPE_FORMAT, text);
         const staged = serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, {
           header,
-          envelope: hashEpochStatementText(text),
+          envelope: sha256OfText(text),
         });
         await store.publish([
           {

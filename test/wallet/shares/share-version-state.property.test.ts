@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { sha256OfText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
   EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
@@ -10,7 +10,7 @@ import {
   createEmptyShareEpochState,
   getVerifiedStatementEpoch,
   type ShareEpochState,
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   computeWalletState,
   type Wallet,
 } from '../../../src/wallet/shares/share-version-state.ts';
@@ -54,7 +54,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 function nextEpoch(wallet: Wallet, { disk }: WorldNode): number {
   const view = computeWalletState(wallet, disk.statements);
   let epoch = view.committed + 1;
-  while (isRefreshAbandonedOrContradicted(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) epoch += 1;
+  while (hasRefreshFailed(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) epoch += 1;
   return epoch;
 }
 
@@ -253,7 +253,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
                 await forge('commit', text, one.to);
                 await perform(wallet, nodes, { do: 'advance', nodes: [one.to] });
               } else {
-                const commit = hashEpochStatementText(text);
+                const commit = sha256OfText(text);
                 await forge(
                   'acknowledged',
                   serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, { wallet: wallet.name, epoch, commit }),

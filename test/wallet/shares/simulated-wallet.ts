@@ -4,8 +4,8 @@ import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
 import {
-  mergeVerifiedEpochStatements,
-  addEpochStatementsToList,
+  mergeSignedStatements,
+  addSignedStatements,
 } from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/mpc-node-types.ts';
@@ -146,10 +146,10 @@ export async function committedDisk(): Promise<Disk> {
 
 /** Carries what one store knows to another, as an operator does. */
 export function relay(from: Disk, to: Disk): void {
-  to.statements = addEpochStatementsToList(
+  to.statements = addSignedStatements(
     to.wallet,
     to.statements,
-    mergeVerifiedEpochStatements(to.wallet, from.statements),
+    mergeSignedStatements(to.wallet, from.statements),
   );
 }
 
@@ -188,7 +188,7 @@ export function nodeOver(
       statements: () => Promise.resolve(disk.statements),
       publish: (statements) =>
         lasting(() => {
-          disk.statements = addEpochStatementsToList(disk.wallet, disk.statements, statements);
+          disk.statements = addSignedStatements(disk.wallet, disk.statements, statements);
         }),
     },
     state: {

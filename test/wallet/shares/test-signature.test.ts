@@ -2,7 +2,7 @@ import { createECDH, generateKeyPairSync, type KeyObject, randomBytes, sign } fr
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
 import { bytesToHex } from '@noble/curves/utils.js';
 import { describe, expect, it } from 'vitest';
-import { findValidSignatureAlgorithm } from '../../../src/wallet/shares/test-signature.ts';
+import { findAlgorithmThatVerifies } from '../../../src/wallet/shares/test-signature.ts';
 import { isSamePublicKey } from '../../../src/wallet/shares/wallet-public-key-check.ts';
 
 const message = randomBytes(32);
@@ -31,19 +31,19 @@ describe.each<[string, string, Uint8Array, string]>([
   ['BIP 340 with a compressed key', 'bip340', schnorr.sign(message, secretKey), bytesToHex(publicKey)],
 ])('%s', (_, algorithm, signature, key) => {
   it('is accepted', () => {
-    expect(findValidSignatureAlgorithm(bytesToHex(signature), message.toString('hex'), key)).toBe(algorithm);
+    expect(findAlgorithmThatVerifies(bytesToHex(signature), message.toString('hex'), key)).toBe(algorithm);
   });
 
   it('is refused for another message, and with a changed bit', () => {
-    expect(findValidSignatureAlgorithm(bytesToHex(signature), randomBytes(32).toString('hex'), key)).toBeUndefined();
+    expect(findAlgorithmThatVerifies(bytesToHex(signature), randomBytes(32).toString('hex'), key)).toBeUndefined();
     const changed = Uint8Array.from(signature, (byte, at) => (at === 20 ? byte ^ 1 : byte));
-    expect(findValidSignatureAlgorithm(bytesToHex(changed), message.toString('hex'), key)).toBeUndefined();
+    expect(findAlgorithmThatVerifies(bytesToHex(changed), message.toString('hex'), key)).toBeUndefined();
   });
 });
 
 it('the signature that anybody can make for the neutral point of Ed25519 is refused', () => {
   const neutral = `01${'00'.repeat(31)}`;
-  expect(findValidSignatureAlgorithm(`${neutral}${'00'.repeat(32)}`, message.toString('hex'), neutral)).toBeUndefined();
+  expect(findAlgorithmThatVerifies(`${neutral}${'00'.repeat(32)}`, message.toString('hex'), neutral)).toBeUndefined();
 });
 
 it('the compressed and the uncompressed form of a key are the same key', () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { copyEpochStatementsBetweenStores } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,
@@ -84,7 +84,7 @@ describe('verifying a wallet', () => {
     await settle();
     const asOperator = () => stores().map((one) => ({ ...one, envelopes: new QuorateError('denied', 'no') }));
     south.disk.statements = [];
-    await copyEpochStatementsBetweenStores(
+    await syncSignedStatements(
       wallet,
       all.map(({ over }) => ({ node: over().name, store: over().store })),
     );

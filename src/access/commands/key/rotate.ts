@@ -61,7 +61,7 @@ export const command = defineCommand({
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
     const ask = async (): Promise<ApiKeyRequest> => {
-      const old = currentKey(await keys.list(), holder, role);
+      const old = findCurrentKey(await keys.list(), holder, role);
       return {
         holder,
         networks: old.networks,
@@ -72,7 +72,7 @@ export const command = defineCommand({
     };
     const key = await issueApiKeyToFile(
       output,
-      async () => rotated(await keys.issue(ask, { wrap, once })),
+      async () => requireRotatedKey(await keys.issue(ask, { wrap, once })),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
     reportIdempotentApiKeyResult(context, key);
@@ -102,7 +102,7 @@ export const command = defineCommand({
 });
 
 /** @throws QuorateError `usage`. */
-function rotated(key: ApiKeyIssueResult): ApiKeyIssueResult {
+function requireRotatedKey(key: ApiKeyIssueResult): ApiKeyIssueResult {
   if (key.replaces !== undefined) return key;
   key.secret.wipe();
   throw new QuorateError('usage', 'this idempotency key was already used with quorate access key issue for this role', {
@@ -114,7 +114,7 @@ function rotated(key: ApiKeyIssueResult): ApiKeyIssueResult {
  * Returns the owner's only key that has not been replaced.
  * @throws QuorateError `lease-unknown`, `usage`.
  */
-function currentKey(keys: readonly ApiKey[], holder: string, role: string): ApiKey {
+function findCurrentKey(keys: readonly ApiKey[], holder: string, role: string): ApiKey {
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
   if (key === undefined) {

@@ -174,7 +174,7 @@ async function promptForUsableAddress(
   initial: string | undefined,
 ): Promise<PeerEndpoint | undefined> {
   for (;;) {
-    const text = await prompts.text(question, { ...omitUndefined({ initial }), check: isAddress });
+    const text = await prompts.text(question, { ...omitUndefined({ initial }), check: checkAddressInput });
     if (text === '-') return undefined;
     const answer = await ask({ address: text.replace(/\/+$/, '') });
     if (answer.usable) return answer.place;
@@ -182,7 +182,7 @@ async function promptForUsableAddress(
   }
 }
 
-const isAddress = (text: string): true | string =>
+const checkAddressInput = (text: string): true | string =>
   text === '-' ||
   /^(https?:\/\/|unix:\/\/\/)[^\s?#@]+$/.test(text) ||
   'Enter an address such as https://vault-2.example:8200, or -';

@@ -56,7 +56,7 @@ export async function resolveClusterToAdopt(
   const existing = listed ? chooseCluster(config, name) : undefined;
   const pods = kubernetes ?? existing?.cluster.kubernetes;
   if (pods !== undefined) {
-    assertOnlyPods(values, pods, existing);
+    assertOptionsMatchPods(values, pods, existing);
     const described = existing?.cluster ?? unwritten.pods(pods, values.ca);
     return { config, name: existing?.name ?? name, existing: existing?.cluster, described, unwritten };
   }
@@ -72,7 +72,7 @@ export async function resolveClusterToAdopt(
 }
 
 /** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
-function assertOnlyPods(
+function assertOptionsMatchPods(
   values: AdoptTargetOptions,
   pods: KubernetesConfig,
   existing: { readonly name: string; readonly cluster: ClusterConfig } | undefined,
@@ -148,7 +148,7 @@ export async function logInAsAdministrator(
   } catch (error) {
     if (!isQuorateError(error, 'token-missing')) throw error;
     if (instead !== undefined) {
-      const { session } = await context.login(open.peer, instead).catch(explainRefusal);
+      const { session } = await context.login(open.peer, instead).catch(rethrowWithAppRoleHint);
       return { session, peers: cluster.peers, seal, limited: true };
     }
     throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
@@ -157,16 +157,16 @@ export async function logInAsAdministrator(
   }
 }
 
-function explainRefusal(error: unknown): never {
+function rethrowWithAppRoleHint(error: unknown): never {
   if (!isQuorateError(error, 'denied')) throw error;
   throw new QuorateError('denied', error.message, {
     hint: `The AppRole for ceremonies was deleted, or its secret ID has expired. Log in as an administrator (${getVaultCliName()} login), and run quorate adopt to create it again.`,
   });
 }
 
-type Surveys = Awaited<ReturnType<typeof fetchPeerStatuses>>;
+type PeerStatuses = Awaited<ReturnType<typeof fetchPeerStatuses>>;
 
-function createNotUnsealedError(surveys: Surveys): QuorateError {
+function createNotUnsealedError(surveys: PeerStatuses): QuorateError {
   if (surveys.some(({ state }) => state === 'sealed')) {
     return new QuorateError('sealed', 'the cluster is sealed', {
       hint: `Unseal it first, with ${getVaultCliName()} operator unseal or quorate unseal. Then run this again.`,

@@ -3,7 +3,7 @@ import { defineCommand } from '../../../cli/command.ts';
 import { addSchemaComment } from '../../../core/documents/schema-comment.ts';
 
 /** The name of the root-token script template that sets up tickets on an existing cluster. */
-const TICKET_SETUP = 'remote-custodians';
+const TICKET_SETUP_TEMPLATE = 'remote-custodians';
 
 /** `quorate ceremony new KIND`: writes the script template of a kind, for editing. */
 export const command = defineCommand({
@@ -25,7 +25,7 @@ export const command = defineCommand({
       import('../../../core/files/ceremony-templates.ts'),
       import('../../../core/files/files.ts'),
     ]);
-    if (kind !== TICKET_SETUP) await loadCeremonyKind(kind);
+    if (kind !== TICKET_SETUP_TEMPLATE) await loadCeremonyKind(kind);
     const { text } = await readCeremonyTemplate(kind);
     const file = resolve(context.cwd, values.output ?? `${kind}.yaml`);
     await writeNewFile(file, addSchemaComment(text, 'ceremony'));

@@ -22,7 +22,7 @@ import {
 } from '../../remote/custodian-receipt.ts';
 import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/shared-message-folder.ts';
-import { isRequestToJoinShareQueue, SHARE_QUEUE_REQUEST_FILE_SUFFIX } from '../../remote/share-submission-queue.ts';
+import { isRequestToJoinShareQueue, TURN_REQUEST_SUFFIX } from '../../remote/share-submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import {
@@ -158,7 +158,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     for (const path of await listExchangeFolderFiles(
       this.#options.folder,
       '.receipt',
-      SHARE_QUEUE_REQUEST_FILE_SUFFIX,
+      TURN_REQUEST_SUFFIX,
     )) {
       const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;

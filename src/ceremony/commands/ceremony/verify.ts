@@ -9,7 +9,7 @@ import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-function withAudit(folder: RecordVerification, { findings, audit }: AuditVerificationResult): RecordVerification {
+function mergeAuditFindings(folder: RecordVerification, { findings, audit }: AuditVerificationResult): RecordVerification {
   return {
     ...folder,
     ok: folder.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
@@ -146,7 +146,7 @@ export const command = defineCommand({
     const verification =
       logs.length === 0
         ? folder
-        : withAudit(
+        : mergeAuditFindings(
             folder,
             await (
               await import('./verify-against-audit-logs.ts')

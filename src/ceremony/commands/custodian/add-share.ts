@@ -97,16 +97,16 @@ async function readShare(
     const message = given?.expose((bytes) => (isPgpMessage(bytes) ? decodePgpMessage(bytes) : undefined));
     if (message !== undefined) {
       const share = await decryptShare(context, values, message);
-      return await withShare(share, () => Promise.resolve({ listed: identify(rosters, share), message }));
+      return await withShare(share, () => Promise.resolve({ listed: requireShareInRosters(rosters, share), message }));
     }
     // Read the key before prompting, so that the custodian does not type a share that cannot be stored.
     const publicKey = await readOwnPublicKey(context, values);
     const share = given === undefined ? await askShare(context) : parseIssuedShare(given);
     return await withShare(share, async () => {
-      const listed = identify(rosters, share);
+      const listed = requireShareInRosters(rosters, share);
       return {
         listed,
-        message: (await findCopy(context, listed, publicKey)) ?? (await encrypt(context, share, publicKey)),
+        message: (await findStoredCopy(context, listed, publicKey)) ?? (await encrypt(context, share, publicKey)),
       };
     });
   } finally {
@@ -135,7 +135,7 @@ async function readShareFile(path: string): Promise<Secret> {
   });
 }
 
-function identify(rosters: readonly Roster[], share: Share): RosterShareMatch {
+function requireShareInRosters(rosters: readonly Roster[], share: Share): RosterShareMatch {
   const listed = findShareInRosters(rosters, share);
   if (listed !== undefined) return listed;
   throw new QuorateError('share-unknown', 'no custodian roster lists this share, so it was not stored', {
@@ -152,7 +152,7 @@ async function readOwnPublicKey(context: CommandContext, values: Values): Promis
 }
 
 /** Finds the same share, already stored for this key: encrypting it again would list it twice. */
-async function findCopy(
+async function findStoredCopy(
   context: CommandContext,
   { facts }: RosterShareMatch,
   publicKey: Uint8Array,

@@ -28,7 +28,7 @@ interface Signer {
 }
 
 /** The result of checking one key file. */
-type KeyVerdict =
+type KeyCheckResult =
   | ({ readonly file: string; readonly usable: true; readonly signer: Signer | undefined } & PgpPublicKeyInfo)
   | { readonly file: string; readonly usable: false; readonly error: QuorateError };
 
@@ -39,8 +39,8 @@ async function checkKeys(
   openpgp: OpenPgp,
   files: readonly { readonly name: string; readonly read: () => Promise<Uint8Array> }[],
   options: { readonly now: Date; readonly minimumValidityDays: number },
-): Promise<readonly KeyVerdict[]> {
-  const verdicts: KeyVerdict[] = [];
+): Promise<readonly KeyCheckResult[]> {
+  const verdicts: KeyCheckResult[] = [];
   for (const { name, read } of files) {
     try {
       const bytes = await read();
@@ -86,7 +86,7 @@ async function findOwnKey({ env }: CommandContext): Promise<{ name: string; read
  * Returns the key's line for an allowed signers file.
  * @throws QuorateError `key-unusable`.
  */
-function toAllowedSigner(verdict: KeyVerdict): string {
+function toAllowedSigner(verdict: KeyCheckResult): string {
   if (!verdict.usable)
     throw new QuorateError('key-unusable', `${verdict.file}: ${verdict.error.message}`, { hint: verdict.error.hint });
   if (verdict.signer !== undefined) return verdict.signer.allowedSigner;
@@ -147,7 +147,7 @@ export const command = defineCommand({
   },
 });
 
-function asJson(verdict: KeyVerdict): Record<string, unknown> {
+function asJson(verdict: KeyCheckResult): Record<string, unknown> {
   if (!verdict.usable) return { file: verdict.file, usable: false, error: verdict.error.toJSON() };
   const { file, fingerprint, userIds, algorithm, expires } = verdict;
   return {
@@ -161,7 +161,7 @@ function asJson(verdict: KeyVerdict): Record<string, unknown> {
   };
 }
 
-function formatKeyVerdict(verdict: KeyVerdict, paint: TextColours): readonly string[] {
+function formatKeyVerdict(verdict: KeyCheckResult, paint: TextColours): readonly string[] {
   if (!verdict.usable) {
     const { message, hint } = verdict.error;
     return [`${paint.bad('FAIL')}  ${verdict.file}   ${message}`, ...(hint === undefined ? [] : [`      ${hint}`])];

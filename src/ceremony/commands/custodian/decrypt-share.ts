@@ -29,7 +29,7 @@ export async function decryptShare(
   message: Uint8Array,
   stored?: ShareStoreEntry,
 ): Promise<Share> {
-  const opener = await createOpener(context, values);
+  const opener = await resolveDecryptionKey(context, values);
   const share = await decryptIssuedShare(message, opener).finally(() => {
     if (opener.kind === 'file') opener.key.wipe();
     if (opener.kind === 'keys') opener.keys.close();
@@ -41,7 +41,7 @@ export async function decryptShare(
   });
 }
 
-async function createOpener(context: CommandContext, values: Values): Promise<ShareDecryptionKey> {
+async function resolveDecryptionKey(context: CommandContext, values: Values): Promise<ShareDecryptionKey> {
   if (values.key === undefined) {
     return { kind: 'keys', keys: await openCustodianKeys(context, { ...values, quietsTerminal: false }) };
   }

@@ -64,7 +64,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file]) {
-    assertOptionsFit(values, file);
+    assertCompatibleOptions(values, file);
     // Check the destination first, so that a share that cannot be written is never decrypted.
     const stdout = await context.secretOutput();
     if (values.proof !== true && values.output === undefined) stdout.refuseTerminal();
@@ -73,7 +73,7 @@ export const command = defineCommand({
     const share = await decryptShare(context, values, source.message, source.stored);
     const text = share.bytes.expose((bytes) => encodeSecretHex(bytes, '\n'));
     try {
-      if (values.proof === true) await prove(context, values, share, source);
+      if (values.proof === true) await printDecryptionProof(context, values, share, source);
       else if (values.output === undefined) await stdout.write(text);
       else {
         const path = resolve(context.cwd, values.output);
@@ -87,7 +87,7 @@ export const command = defineCommand({
   },
 });
 
-function assertOptionsFit(values: Values, file: string | undefined): void {
+function assertCompatibleOptions(values: Values, file: string | undefined): void {
   const wantsProof = values.proof === true;
   if (!wantsProof && (values.holder ?? values.ceremony) !== undefined)
     throw new QuorateError('usage', '--holder and --ceremony require --proof');
@@ -123,11 +123,11 @@ async function readSource(context: CommandContext, values: Values, file: string 
 
 type Fingerprint = StoredCustodianShare['fingerprint'];
 
-async function prove(context: CommandContext, values: Values, share: Share, source: Source): Promise<void> {
+async function printDecryptionProof(context: CommandContext, values: Values, share: Share, source: Source): Promise<void> {
   const { output } = context;
   const proof = createShareDecryptionProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
   try {
-    const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
+    const stored = await storeVerifiedShare(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
     const outcome =
       stored === undefined
         ? "Not stored: the share's cluster, generation or custodian is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`."
@@ -142,7 +142,7 @@ async function prove(context: CommandContext, values: Values, share: Share, sour
 }
 
 /** Stores the share under the proof's fingerprint, which is the one that the new roster will have. */
-async function storeProved(
+async function storeVerifiedShare(
   context: CommandContext,
   values: Values,
   share: Share,

@@ -6,7 +6,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
 
-const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
+const DELETION_WARNINGS: Readonly<Record<StoredShareState, string>> = {
   live: 'The cluster currently uses this share. If fewer than a threshold of shares remain, the cluster is lost.',
   pending:
     'The cluster will need this share once the ceremony that issued it completes, which may have happened already.',
@@ -33,7 +33,7 @@ export const command = defineCommand({
     const share = selectStoredShare(await loadShareInventory(context), { id });
     const { cluster, generation, holder, state } = share;
     const mayBeLive = state !== 'old' && state !== 'void';
-    output.warn(`${describeStoredShare(share)}. ${CONSEQUENCES[state]}`);
+    output.warn(`${describeStoredShare(share)}. ${DELETION_WARNINGS[state]}`);
     if (values.yes === true) {
       if (mayBeLive && values['even-if-live'] !== true) {
         throw new QuorateError('usage', '--yes does not delete a share that the cluster may still use', {

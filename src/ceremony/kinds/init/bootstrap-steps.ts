@@ -12,7 +12,7 @@ import {
 } from './verify-break-glass-access.ts';
 import type { CeremonyAuthConfig } from './auth-method-schema.ts';
 import {
-  type CachedCeremonyPassword,
+  type UserpassPasswordCache,
   logInWithCeremonyCredentials,
   createCeremonyCredentials,
 } from './ceremony-credentials.ts';
@@ -22,13 +22,13 @@ import type { InitScript } from './script.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 
-const ROOT_TOKENS = 'root-tokens';
+const ROOT_TOKENS_CHECK = 'root-tokens';
 
 /** Applies the reviewed writes and creates the ceremony credentials. */
 export function configureNewClusterStep(
   script: InitScript,
   root: RootTokenSession,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): CeremonyStep {
   const count = script['first-writes'].length;
   const login = script['ceremony-login'];
@@ -88,7 +88,7 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
 export function verifyBreakGlassStep(
   script: InitScript,
   root: RootTokenSession,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): CeremonyStep {
   return {
     id: 'way-back',
@@ -124,7 +124,7 @@ export function verifyBreakGlassStep(
 export function revokeRootTokenStep(
   script: InitScript,
   root: RootTokenSession,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): CeremonyStep {
   return {
     id: 'revoke',
@@ -132,14 +132,14 @@ export function revokeRootTokenStep(
     who: 'administrator',
     done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
     async run(run) {
-      if (!isRootTokenRevoked(run)) await revoke(run, root);
+      if (!isRootTokenRevoked(run)) await revokeInitialRootToken(run, root);
       const login = script['ceremony-login'];
-      if (login !== undefined) await countRoots(run, login, known);
+      if (login !== undefined) await assertNoRootTokensRemain(run, login, known);
     },
   };
 }
 
-async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<void> {
+async function revokeInitialRootToken(run: CeremonyContext, root: RootTokenSession): Promise<void> {
   if (!isBreakGlassVerified(run.events)) {
     throw new QuorateError(
       'no-way-back',
@@ -162,17 +162,17 @@ async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<voi
 }
 
 /** Checks for other root tokens, which stay valid after this ceremony's root token is revoked. */
-async function countRoots(
+async function assertNoRootTokensRemain(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): Promise<void> {
   const session = await logInWithCeremonyCredentials(run, login, known);
   try {
     const roots = await countRootTokens(session);
     await run.record({
       event: 'check',
-      code: ROOT_TOKENS,
+      code: ROOT_TOKENS_CHECK,
       ok: roots === 0,
       finding:
         roots === undefined
@@ -198,6 +198,6 @@ function isRootTokenRevoked(run: CeremonyContext): boolean {
 
 /** Reports whether the last count found no root tokens, or the ceremony token was not permitted to count them. */
 function areRootTokensCounted(run: CeremonyContext): boolean {
-  const last = findRecordedChecks(run.events, ROOT_TOKENS).at(-1);
+  const last = findRecordedChecks(run.events, ROOT_TOKENS_CHECK).at(-1);
   return last !== undefined && (last.facts?.['left'] ?? 0) === 0;
 }

@@ -13,7 +13,7 @@ import { requireActivePeer } from '../../cluster/active-node.ts';
 import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-method-schema.ts';
 
 /** Caches the userpass password of the ceremony credentials from its first entry until it is no longer needed. */
-export class CachedCeremonyPassword {
+export class UserpassPasswordCache {
   #password: Secret | undefined;
 
   isKnown(): boolean {
@@ -46,7 +46,7 @@ export async function createCeremonyCredentials(
   run: CeremonyContext,
   root: PeerSession,
   login: CeremonyAuthConfig,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): Promise<void> {
   try {
     if (login.method === 'approle') await createAppRole(run, root, login);
@@ -66,7 +66,7 @@ export async function createCeremonyCredentials(
 export async function logInWithCeremonyCredentials(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): Promise<PeerSession> {
   const isTyped = login.method === 'userpass' && !known.isKnown();
   for (let attempt = 1; ; attempt += 1) {
@@ -84,10 +84,10 @@ export async function logInWithCeremonyCredentials(
 async function loginOnce(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): Promise<PeerSession> {
   const peer = await requireActivePeer(run);
-  const { path, body, secrets } = await credentials(run, login, known);
+  const { path, body, secrets } = await buildLoginRequest(run, login, known);
   try {
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       known.forget();
@@ -130,7 +130,7 @@ async function createUser(
   run: CeremonyContext,
   root: PeerSession,
   login: CeremonyAuthConfig & { method: 'userpass' },
-  known: CachedCeremonyPassword,
+  known: UserpassPasswordCache,
 ): Promise<void> {
   const path = `auth/${login.mount}/users/${login.username}`;
   const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
@@ -153,17 +153,17 @@ async function createUser(
   });
 }
 
-interface Credentials {
+interface LoginRequest {
   readonly path: string;
   readonly body: Readonly<Record<string, unknown>>;
   readonly secrets: readonly Secret[];
 }
 
-async function credentials(
+async function buildLoginRequest(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedCeremonyPassword,
-): Promise<Credentials> {
+  known: UserpassPasswordCache,
+): Promise<LoginRequest> {
   if (login.method === 'userpass') {
     const password = await known.get(run, login.username);
     const path = writePath('userpassLogin', { mount_point: login.mount, username: login.username });

@@ -9,7 +9,7 @@ import { fetchClusterStatus } from '../../cluster/peer-status.ts';
 /* The Helm charts configure no retry_join, so quorate joins empty pods itself. */
 
 const POLL_INTERVAL_MS = 1000;
-const SURVEY_TIMEOUT_MS = 10_000;
+const STATUS_TIMEOUT_MS = 10_000;
 
 interface JoinOutcome {
   /** True if every pod is initialised or has been joined. */
@@ -28,7 +28,7 @@ export async function joinUninitialisedPodsToRaft(
   if (run.cluster.namespace !== undefined || peers.every(({ settings }) => settings.pod === undefined)) {
     return { isComplete: true, failures: [] };
   }
-  const surveys = await fetchClusterStatus(run, SURVEY_TIMEOUT_MS);
+  const surveys = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
   const pending = surveys.filter(({ peer, seal }) => peers.includes(peer) && seal?.initialised !== true);
   const [active, rival] = surveys.filter(({ state }) => state === 'active');
   const expectedId = run.roster?.['cluster-id'];

@@ -32,7 +32,7 @@ export function unsealNewClusterStep(script: InitScript): CeremonyStep {
     },
     async run(run) {
       await unsealWhileJoiningPodsToRaft(run, () => unsealAll(run, script));
-      await assertPodsOpen(run);
+      await assertPodsUnsealed(run);
       await assertSameClusterId(run, run.cluster.peers);
     },
   };
@@ -57,18 +57,18 @@ async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void
   });
   if (left.length > 0) await assertNoSeparateInit(run);
   const behind = left.length > 0 ? left : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
-  if (behind.length > 0) throw stillSealed(behind);
+  if (behind.length > 0) throw stillSealedError(behind);
 }
 
 /** Throws if a pod is not unsealed, so that a pod that restarted after the preflight is not silently skipped. */
-async function assertPodsOpen(run: CeremonyContext): Promise<void> {
+async function assertPodsUnsealed(run: CeremonyContext): Promise<void> {
   if (
     isFailedCheckOverridden(run, 'reachable') ||
     run.cluster.peers.every(({ settings }) => settings.pod === undefined)
   )
     return;
   const closed = (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
-  if (closed.length > 0) throw stillSealed(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
+  if (closed.length > 0) throw stillSealedError(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
 }
 
 /** Returns a context whose share prompts name the custodians and their issued files in the record folder. */
@@ -147,10 +147,10 @@ async function waitForAutoUnseal(run: CeremonyContext): Promise<void> {
   );
   const waiting = surveys.filter((one) => !isPeerUnsealed(one));
   if (waiting.length === 0) return;
-  throw stillSealed(waiting.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) })));
+  throw stillSealedError(waiting.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) })));
 }
 
-function stillSealed(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
+function stillSealedError(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
   return new QuorateError('not-ready', left.map(({ peer, why }) => `${peer}: ${why}`).join('; '), {
     hint: "Fix the peer's problem, then resume the ceremony.",
   });

@@ -30,7 +30,7 @@ export async function verifyBreakGlassAccess(
     body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
   });
   const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
-  const before = await mustRead(session, attempt);
+  const before = await readOperationStatus(session, attempt);
   const length = Number(before['otp_length']);
   const otp = generateOtp(Number.isInteger(length) && length > 0 ? length : 26);
   try {
@@ -69,7 +69,7 @@ async function startAndCancel(
   session: PeerSession,
   { what, purpose, path, body }: AccessProbe,
 ): Promise<void> {
-  const before = await mustRead(session, path);
+  const before = await readOperationStatus(session, path);
   if (
     before['started'] === true &&
     wasBreakGlassTestInterrupted(run.events, { purpose, path }) &&
@@ -92,12 +92,12 @@ async function startAndCancel(
     lost = error;
     return undefined;
   });
-  const running = started === undefined ? await mustRead(session, path) : getResponseData(started);
+  const running = started === undefined ? await readOperationStatus(session, path) : getResponseData(started);
   const ok = started?.status === 200 && running['started'] === true;
   const nonce = ok && typeof running['nonce'] === 'string' ? running['nonce'] : undefined;
   // Cancel even if the start seems to have failed: a lost or malformed response may hide a running operation.
   const cancelled = await cancel(session, path, running);
-  const after = await mustRead(session, path);
+  const after = await readOperationStatus(session, path);
   const gone = after['started'] !== true;
   // Use this session for the audit HMACs: a new cluster may have no other credentials.
   if (nonce !== undefined && started !== undefined) {
@@ -152,7 +152,7 @@ async function cancel(
   return session.request('DELETE', path, typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined);
 }
 
-async function mustRead(session: PeerSession, path: string): Promise<Readonly<Record<string, unknown>>> {
+async function readOperationStatus(session: PeerSession, path: string): Promise<Readonly<Record<string, unknown>>> {
   const reply = await session.request('GET', path);
   if (reply.status === 200) return getResponseData(reply);
   throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {

@@ -81,9 +81,9 @@ export async function checkTransitSeal(
     try {
       const plaintext = randomBytes(32).toString('base64');
       action = 'encrypt';
-      const ciphertext = await transit(session, path(action), { plaintext }, 'ciphertext', signal);
+      const ciphertext = await callTransit(session, path(action), { plaintext }, 'ciphertext', signal);
       action = 'decrypt';
-      if ((await transit(session, path(action), { ciphertext }, 'plaintext', signal)) !== plaintext) {
+      if ((await callTransit(session, path(action), { ciphertext }, 'plaintext', signal)) !== plaintext) {
         throw new QuorateError('server-response', 'the decrypted test value differs from the original');
       }
     } finally {
@@ -100,7 +100,7 @@ export async function checkTransitSeal(
   ];
 }
 
-async function transit(
+async function callTransit(
   session: PeerSession,
   path: string,
   body: object,

@@ -12,7 +12,7 @@ import {
   isPeerOnNewSeal,
   type SealMigrationStatus,
   fetchMigrationStatus,
-  MIGRATION_STAGE_CHECK,
+  MIGRATION_STAGE_CHECK_CODE,
 } from './migration-status.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE, getUnsealOrRecoveryShareType } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
@@ -59,13 +59,13 @@ export async function migratePeerSeal(run: CeremonyContext, peer: Peer, options:
       return !migrated;
     }
     if (look.kind !== 'sealed' || !isReady(look, options)) {
-      await instruct(run, peer, options);
+      await promptForSealChange(run, peer, options);
       continue;
     }
     const expected = phase === 'before' ? { migration: true } : {};
     await recordMigrationStage(run, peer, look, { state: 'sealed', to: script.to, ...expected });
     if (look.seal.migration) migrated = true;
-    await openSealed(run, peer, look, options);
+    await unsealMigratingPeer(run, peer, look, options);
     opened = look.seal.migration;
   }
   throw new QuorateError(
@@ -86,7 +86,7 @@ function isReady(look: SealMigrationStatus, { script: { from, to }, phase }: Mig
   return from !== to || phase === 'after' || (look.kind === 'sealed' && look.seal.migration);
 }
 
-async function instruct(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<void> {
+async function promptForSealChange(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<void> {
   const { script, phase } = options;
   for (const line of formatSealStanzas(script, phase)) run.people.say(line, { asIs: true });
   await promptUntilManualStepVerified(run, {
@@ -138,7 +138,7 @@ export function formatSealStanzas({ from, to, ...script }: MigrateSealScript, ph
   ];
 }
 
-async function openSealed(
+async function unsealMigratingPeer(
   run: CeremonyContext,
   peer: Peer,
   look: Extract<SealMigrationStatus, { kind: 'sealed' }>,
@@ -204,7 +204,7 @@ export async function recordMigrationStage(
   const pending = look.kind === 'sealed' ? look.seal.migration : look.kind === 'open' ? look.pending : undefined;
   await run.record({
     event: 'check',
-    code: MIGRATION_STAGE_CHECK,
+    code: MIGRATION_STAGE_CHECK_CODE,
     ok: type === expected.to && look.kind === expected.state,
     finding: prefixWithPeerName(peer.name, describeMigrationStatus(look)).slice(0, 390),
     facts: {

@@ -23,7 +23,7 @@ import {
   fetchMigrationStatus,
   fetchClusterMigrationStatus,
   type OldAndNewSealTypes,
-  MIGRATION_STAGE_CHECK,
+  MIGRATION_STAGE_CHECK_CODE,
 } from './migration-status.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
 import { NEW_SEAL_CHECK, checkTransitSeal } from './check-transit-seal.ts';
@@ -37,7 +37,7 @@ const POLL_INTERVAL_MS = 500;
 
 /** Reports whether any server has been configured with the new seal. From then on, the ceremony keeps its lock. */
 export function hasMigrationStarted(run: Pick<CeremonyContext, 'events'>): boolean {
-  return findRecordedChecks(run.events, MIGRATION_STAGE_CHECK).length > 0;
+  return findRecordedChecks(run.events, MIGRATION_STAGE_CHECK_CODE).length > 0;
 }
 
 /** Saves a snapshot before any change. Restoring it requires the old seal. */
@@ -62,7 +62,7 @@ async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): 
 }
 
 /** Reports whether any peer shows that the cluster's keys are encrypted by the new seal. */
-async function areMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
+async function areKeysMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
   const looks = await fetchClusterMigrationStatus(run);
   return looks.some(({ peer, look }) => areKeysEncryptedByNewSeal(run, peer, look, seals));
 }
@@ -73,12 +73,12 @@ export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
     id: 'standbys',
     title: `configure the new seal on each standby in turn, restart it, and unseal it with ${how}`,
     who: 'administrator, custodians',
-    done: async (run) => (await areMigrated(run, script)) || (await nextStandby(run, script)) === undefined,
+    done: async (run) => (await areKeysMigrated(run, script)) || (await nextStandby(run, script)) === undefined,
     run: (run) =>
       withHeldShares(async (kept) => {
         for (;;) {
           // If the old leader fails meanwhile, a migrated standby takes over and migrates the keys.
-          if (await areMigrated(run, script)) return;
+          if (await areKeysMigrated(run, script)) return;
           const peer = await nextStandby(run, script);
           if (peer === undefined) return;
           await assertPeerSafeToStop(run, peer);
@@ -105,14 +105,14 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
     id: 'step-down',
     title: 'the active node steps down (or restarts, if it is the only peer), which migrates the keys to the new seal',
     who: 'administrator',
-    done: (run) => areMigrated(run, script),
+    done: (run) => areKeysMigrated(run, script),
     async run(run) {
       const [first, ...others] = run.cluster.peers;
       await assertSealWorks(run, script);
       if (first !== undefined && others.length === 0) {
         await withHeldShares((kept) => migratePeerSeal(run, first, { script, phase: 'before', kept }));
-      } else if (!(await areMigrated(run, script))) {
-        await stepDownActiveNode(run, () => areMigrated(run, script));
+      } else if (!(await areKeysMigrated(run, script))) {
+        await stepDownActiveNode(run, () => areKeysMigrated(run, script));
       }
       const deadline = Date.now() + ELECTION_TIMEOUT_MS;
       let again = Date.now() + STEP_DOWN_TIMEOUT_MS;
@@ -127,7 +127,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
         const failed = looks.filter(({ look }) => look.kind === 'failed');
         failedAt = failed.length === 0 ? undefined : (failedAt ?? Date.now());
         // Stop here: each next leader would also seal itself, until the cluster has no leader.
-        if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS) throw cannotEncrypt(failed);
+        if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS) throw sealCannotEncryptError(failed);
         if (Date.now() > deadline) {
           throw new QuorateError(
             'not-ready',
@@ -137,7 +137,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
         }
         if (leader !== undefined && others.length > 0 && Date.now() > again) {
           run.people.say(`  ${leader.peer.name} was re-elected with the old seal, and steps down again`);
-          await stepDownActiveNode(run, () => areMigrated(run, script));
+          await stepDownActiveNode(run, () => areKeysMigrated(run, script));
           again = Date.now() + STEP_DOWN_TIMEOUT_MS;
         }
         await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -155,7 +155,7 @@ async function assertSealWorks(run: CeremonyContext, script: MigrateSealScript):
   }
 }
 
-function cannotEncrypt(failed: Awaited<ReturnType<typeof fetchClusterMigrationStatus>>): QuorateError {
+function sealCannotEncryptError(failed: Awaited<ReturnType<typeof fetchClusterMigrationStatus>>): QuorateError {
   const why = failed.map(({ peer, look }) => prefixWithPeerName(peer.name, describeMigrationStatus(look))).join('; ');
   return new QuorateError('not-ready', why, {
     hint: "Check the peer's log; for an HSM, also run quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.",
@@ -172,7 +172,7 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
       withHeldShares(async (kept) => {
         for (const peer of await listUnmigratedPeers(run, script)) {
           const alone = await migratePeerSeal(run, peer, { script, phase: 'after', kept });
-          if (alone && script.from !== script.to) await recordFinal(run, peer, script);
+          if (alone && script.from !== script.to) await recordVerifiedRestart(run, peer, script);
         }
       }),
   };
@@ -213,7 +213,7 @@ export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
           // With the old stanza still present, shares unsealed the peer, which proves nothing. A resume restarts it
           // again.
           if (script.from === script.to && !alone) throw oldStanzaPresentError(peer.name);
-          await recordFinal(run, peer, script);
+          await recordVerifiedRestart(run, peer, script);
         }
       }),
   };
@@ -235,7 +235,7 @@ async function listUnverifiedPeers(run: CeremonyContext, { from }: MigrateSealSc
   return from === SHAMIR_SEAL_TYPE ? peers.slice(0, 1) : peers;
 }
 
-async function recordFinal(run: CeremonyContext, peer: Peer, { to }: MigrateSealScript): Promise<void> {
+async function recordVerifiedRestart(run: CeremonyContext, peer: Peer, { to }: MigrateSealScript): Promise<void> {
   const how = to === SHAMIR_SEAL_TYPE ? 'unsealed with the unseal shares' : 'auto-unsealed';
   await run.record({
     event: 'check',

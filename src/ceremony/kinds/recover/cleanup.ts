@@ -12,15 +12,15 @@ export function cleanUpFailedRotationStep(script: RecoverScript, plan: SnapshotR
   return postRestoreCleanupStep(plan, {
     title:
       "remove the failed rotation's lock and share backup, count the root tokens in the snapshot, and report which data is lost",
-    notes: async (run) => notes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
+    notes: async (run) => formatRecoveryNotes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
     cleanUps: [
-      async (run, session) => freeLock(run, session, (await readFailedRotation(run, script)).id),
+      async (run, session) => releaseRestoredLock(run, session, (await readFailedRotation(run, script)).id),
       async (run, session) => deleteBackup(run, session, await readFailedRotation(run, script)),
     ],
   });
 }
 
-function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRotation): readonly string[] {
+function formatRecoveryNotes(peer: string, { taken, opensItself, purpose, issued }: FailedRotation): readonly string[] {
   const joining = `The other peers must join with empty data folders${opensItself ? '' : ', and need the old shares'}: move their old folders aside, start them while ${peer} is unsealed`;
   const dead = 'The new shares of the failed rotation';
   return [
@@ -38,7 +38,7 @@ function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRota
 }
 
 /** Releases the failed rotation's lock, which it held when the snapshot was taken. */
-async function freeLock(run: CeremonyContext, session: PeerSession, ceremony: string): Promise<void> {
+async function releaseRestoredLock(run: CeremonyContext, session: PeerSession, ceremony: string): Promise<void> {
   if (!(await releaseCeremonyLock(session, { ceremony }))) return;
   await run.record({
     event: 'note',

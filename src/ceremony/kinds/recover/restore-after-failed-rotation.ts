@@ -44,7 +44,7 @@ export function createFailedRotationRestorePlan(script: RecoverScript): Snapshot
     allowsNewServers: false,
     async source(run) {
       const rotation = await readFailedRotation(run, script);
-      const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
+      const roster = rotation.opensItself ? undefined : await loadOldRoster(run, script, rotation);
       const quorum = roster && { shares: countShares(roster), threshold: roster.threshold };
       return { ...rotation, roster, quorum, set: { name: 'the old shares', ...omitUndefined({ roster }) } };
     },
@@ -54,7 +54,7 @@ export function createFailedRotationRestorePlan(script: RecoverScript): Snapshot
 /**
  * Verifies, before any server is stopped, that the snapshot is the recorded one and that the roster lists its shares.
  */
-export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
+export function checkSnapshotAndRosterStep(script: RecoverScript): CeremonyStep {
   return {
     id: 'check',
     title:
@@ -64,7 +64,7 @@ export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep 
     async run(run) {
       const rotation = await readFailedRotation(run, script);
       // Check the roster first: the snapshot may be large.
-      const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
+      const roster = rotation.opensItself ? undefined : await loadOldRoster(run, script, rotation);
       const { size, digest } = await hashSnapshot(rotation.path);
       const ok = digest === rotation.digest;
       await run.record({
@@ -134,7 +134,7 @@ export async function readFailedRotation(
  * Returns the roster of the snapshot's shares.
  * @throws QuorateError `roster-invalid`, and as `loadRoster`.
  */
-async function oldRoster(
+async function loadOldRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
   rotation: Pick<FailedRotation, 'issued'>,

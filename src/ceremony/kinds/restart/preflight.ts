@@ -28,7 +28,7 @@ export async function runRestartPreflight(
     ...(target === undefined ? [] : ['version']),
     ...(isShamir && (run.roster ?? run.remote) !== undefined ? [] : ['roster']),
   ];
-  const common = await runRotationPreflight(run, { takesEffect: false, also: neededRules(surveys, target) });
+  const common = await runRotationPreflight(run, { takesEffect: false, also: listRequiredRules(surveys, target) });
   const active = surveys.find(({ state }) => state === 'active');
   const canLogIn = common.some(({ code }) => code === 'rights');
   return [
@@ -50,16 +50,16 @@ function withoutRotationAdvice(finding: PreflightFinding): PreflightFinding {
   return finding.code === 'unsealed' ? { ...finding, fix: 'Run quorate status for the next step.' } : finding;
 }
 
-function neededRules(surveys: readonly PeerStatus[], target: string | undefined): readonly PolicyRule[] {
+function listRequiredRules(surveys: readonly PeerStatus[], target: string | undefined): readonly PolicyRule[] {
   const rules: PolicyRule[] = surveys.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
   if (target === undefined) return rules;
   rules.push([endpointPath('downloadSnapshot'), 'read']);
   // Without this rule, the upgrade could leave no way to generate a root token.
-  if (reachesVault2(surveys, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
+  if (isUpgradeToVault2(surveys, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
   return rules;
 }
 
-const reachesVault2 = (surveys: readonly PeerStatus[], target: string): boolean =>
+const isUpgradeToVault2 = (surveys: readonly PeerStatus[], target: string): boolean =>
   !isVersionOlderThan(target, '2.0') &&
   surveys.some(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '2.0'));
 
@@ -122,7 +122,7 @@ function listNotices(
       'Sealable namespaces may be sealed after the restart. Check them with quorate status.',
     ],
     [
-      target !== undefined && reachesVault2(surveys, target),
+      target !== undefined && isUpgradeToVault2(surveys, target),
       'vault-2',
       'Vault 2 requires a token for generate-root and rekey. Keep the ceremony credentials, or set enable_unauthenticated_access.',
     ],

@@ -4,8 +4,8 @@ import { findRecordedChecks } from '../../record/events.ts';
 
 /* The checks by which a resumed restart knows how far it got. */
 
-const STOPPING = 'stopping';
-const RESTARTED = 'restarted';
+const STOPPING_CHECK = 'stopping';
+const RESTARTED_CHECK = 'restarted';
 
 /** A peer's status before its first restart. Fields that it did not report are empty. */
 export interface PreRestartState {
@@ -16,14 +16,14 @@ export interface PreRestartState {
 
 type Recorded = Pick<CeremonyContext, 'events'>;
 
-export const hasRestartBegun = ({ events }: Recorded): boolean => findRecordedChecks(events, STOPPING).length > 0;
+export const hasRestartBegun = ({ events }: Recorded): boolean => findRecordedChecks(events, STOPPING_CHECK).length > 0;
 
 export const isPeerRestarted = ({ events }: Recorded, { name }: Peer): boolean =>
-  findRecordedChecks(events, RESTARTED).some(({ facts }) => facts?.['peer'] === name);
+  findRecordedChecks(events, RESTARTED_CHECK).some(({ facts }) => facts?.['peer'] === name);
 
 /** Returns undefined until the ceremony has asked for the peer's restart. */
 export function readPreRestartState({ events }: Recorded, { name }: Peer): PreRestartState | undefined {
-  const facts = findRecordedChecks(events, STOPPING).find((check) => check.facts?.['peer'] === name)?.facts;
+  const facts = findRecordedChecks(events, STOPPING_CHECK).find((check) => check.facts?.['peer'] === name)?.facts;
   if (facts === undefined) return undefined;
   return { version: String(facts['version']), seal: String(facts['seal']), clusterId: String(facts['cluster id']) };
 }
@@ -36,7 +36,7 @@ export async function recordPeerStopping(
   const baseline = { version: seal?.version ?? '', seal: seal?.type ?? '', clusterId: seal?.clusterId ?? '' };
   await run.record({
     event: 'check',
-    code: STOPPING,
+    code: STOPPING_CHECK,
     ok: true,
     finding: `${name} is the next peer to be restarted`,
     facts: { 'peer': name, 'version': baseline.version, 'seal': baseline.seal, 'cluster id': baseline.clusterId },
@@ -54,6 +54,6 @@ export async function recordPeerRestarted(
   const caughtUp = index === undefined ? '' : `, and has applied Raft index ${index}`;
   const finding = `${name} is back${running}, unsealed${caughtUp}`;
   const facts = { peer: name, version, index: index ?? null };
-  await run.record({ event: 'check', code: RESTARTED, ok: true, finding, facts });
+  await run.record({ event: 'check', code: RESTARTED_CHECK, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }

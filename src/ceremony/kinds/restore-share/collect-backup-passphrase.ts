@@ -19,7 +19,7 @@ export interface ShareBackupSource {
 /** The accepted backup pieces, by custodian. The caller wipes them. */
 type Pieces = Map<string, Secret>;
 
-const WANTED = 'the backup pieces';
+const PIECES_LABEL = 'the backup pieces';
 /** Errors after which prompting again cannot help. */
 const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
 
@@ -34,7 +34,7 @@ export async function collectBackupPassphrasePieces(
 ): Promise<void> {
   const { threshold } = source.signed.manifest;
   await (run.remote === undefined
-    ? collectHere(run, source, pieces)
+    ? collectLocally(run, source, pieces)
     : collectRemotely(run, run.remote, source, pieces));
   if (pieces.size >= threshold) return;
   throw new QuorateError(
@@ -46,7 +46,7 @@ export async function collectBackupPassphrasePieces(
   );
 }
 
-async function collectHere(run: CeremonyContext, source: ShareBackupSource, pieces: Pieces): Promise<void> {
+async function collectLocally(run: CeremonyContext, source: ShareBackupSource, pieces: Pieces): Promise<void> {
   const { header, threshold, custodians } = source.signed.manifest;
   while (pieces.size < threshold) {
     let who: string | undefined;
@@ -58,13 +58,13 @@ async function collectHere(run: CeremonyContext, source: ShareBackupSource, piec
         shares: custodians.length,
         present: [...pieces.keys()],
         peers: [],
-        wanted: WANTED,
+        wanted: PIECES_LABEL,
         holders: custodians.map(({ name }) => name),
         issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getPassphrasePiecePath(name))])),
       });
       if (given === null) return;
       who = given.who;
-      run.people.say(`  accepted from ${await accept(run, source, pieces, given.text, who)}`);
+      run.people.say(`  accepted from ${await acceptPiece(run, source, pieces, given.text, who)}`);
     } catch (error) {
       rethrowUnexpected(error);
       if (FATAL_ERROR_CODES.has(error.code)) throw error;
@@ -96,7 +96,7 @@ async function collectRemotely(
   }
   await collectRemoteShares(run, remote, {
     task: { give: 'backup-piece', ...request, manifest: { text: signed.text, signature: signed.signature }, messages },
-    set: { name: WANTED },
+    set: { name: PIECES_LABEL },
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
       if (piece === undefined)
@@ -104,7 +104,7 @@ async function collectRemotely(
           'receipt-invalid',
           `the signed receipt from ${custodian} contains no piece of the backup passphrase`,
         );
-      await accept(run, source, pieces, await open(piece), custodian);
+      await acceptPiece(run, source, pieces, await open(piece), custodian);
     },
     look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),
   });
@@ -115,7 +115,7 @@ async function collectRemotely(
  * @returns the custodian's name.
  * @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`.
  */
-async function accept(
+async function acceptPiece(
   run: CeremonyContext,
   source: ShareBackupSource,
   pieces: Pieces,

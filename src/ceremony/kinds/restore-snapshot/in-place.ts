@@ -48,12 +48,12 @@ import { needsStandbyRestart } from './restart-standbys.ts';
  * was written after the snapshot, so the cluster holds the snapshot once the lock's entry has gone back in time.
  */
 
-const CONFIRMED = 'restore-confirmed';
-const FORCED = 'forced';
+const CONFIRMED_CHECK = 'restore-confirmed';
+const FORCED_FACT = 'forced';
 const MAX_UPLOADS = 3;
 /** A server stops serving as soon as it begins to apply a snapshot. If it has not begun by then, it never will. */
 const BEGIN_TIMEOUT_MS = 20_000;
-const SILENCE_MS = 60_000;
+const REPORT_UNREACHABLE_AFTER_MS = 60_000;
 const APPLY_TIMEOUT_MS = 30 * 60_000;
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
@@ -99,7 +99,7 @@ export function inPlaceRestoreSteps(
 /** Asks for confirmation again after a resume: the cluster may have served for days since the first confirmation. */
 async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   const session = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
-  if (session < 0 || findRecordedChecks(run.events.slice(session), CONFIRMED).length > 0) return;
+  if (session < 0 || findRecordedChecks(run.events.slice(session), CONFIRMED_CHECK).length > 0) return;
   const question = `The snapshot has not been restored. Doing it now discards everything written to ${run.cluster.name} since it was taken.`;
   if (!(await run.people.acceptException(question, 'restore'))) {
     throw new QuorateError(
@@ -112,7 +112,7 @@ async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   }
   await run.record({
     event: 'check',
-    code: CONFIRMED,
+    code: CONFIRMED_CHECK,
     ok: true,
     finding: 'the restore was confirmed again after the ceremony was resumed',
   });
@@ -132,7 +132,7 @@ async function prepareUnseal(
     const say = 'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
     await performManualStep(run, say);
   }
-  if (getRecordedSnapshotDetails(run)?.[FORCED] !== true) {
+  if (getRecordedSnapshotDetails(run)?.[FORCED_FACT] !== true) {
     if (restartsStandbys && !seal.recoverySeal) await verifyUnsealShares(run, held, seal.threshold);
   } else if (!isFailedCheckOverridden(run, TEMPORARY_SERVER_CHECK_CODE)) {
     const { set } = await plan.source(run);
@@ -152,7 +152,7 @@ async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScr
   await writeNewFile(`${file}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
   const choice = await chooseSnapshot(run, script, live);
   await recordChosenSnapshot(run, choice, {
-    [FORCED]: needsForcedRestore(choice.snapshot, live),
+    [FORCED_FACT]: needsForcedRestore(choice.snapshot, live),
     'current keys': choice.snapshot.keyId === live.keyId,
   });
 }
@@ -172,7 +172,7 @@ async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan
       // The cluster has kept serving since the last safety snapshot.
       await saveCurrentState(run, script);
     }
-    await send(run, plan);
+    await sendSnapshot(run, plan);
     isApplied = await wait(true);
   }
   const { taken } = await plan.source(run);
@@ -192,7 +192,7 @@ function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): P
   });
 }
 
-async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<void> {
+async function sendSnapshot(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<void> {
   const source = await plan.source(run);
   const closed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((one) => !isPeerUnsealed(one));
   if (closed.length > 0 && !isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE)) {
@@ -203,7 +203,7 @@ async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<vo
   }
   await acquireAndRecordLock(run);
   const path = writePath(
-    getRecordedSnapshotDetails(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot',
+    getRecordedSnapshotDetails(run)?.[FORCED_FACT] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot',
   );
   const peer = await requireActivePeer(run);
   await withPeerSession(run, peer, async (session) => {
@@ -267,7 +267,7 @@ async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan,
   const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let unchangedSince = Date.now();
   let sealedSince = Date.now();
-  let reportSilenceAt = Date.now() + SILENCE_MS;
+  let reportSilenceAt = Date.now() + REPORT_UNREACHABLE_AFTER_MS;
   run.people.say('  waiting until the cluster has applied the snapshot: do not restart any server');
   while (Date.now() < deadline) {
     const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);

@@ -19,11 +19,11 @@ import type { RestoreSnapshotScript } from './script.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
-const SURVEY_TIMEOUT_MS = 10_000;
+const STATUS_TIMEOUT_MS = 10_000;
 /** Roughly the amount that a slow link carries within the listener's default `http_read_timeout`. */
 const LARGE_SNAPSHOT_BYTES = 30e6;
 
-const STALE_STANDBYS = preflightNotice(
+const STALE_STANDBYS_NOTICE = preflightNotice(
   'standbys',
   "OpenBao's standbys keep their old mounts and policies, so they are restarted afterwards. That needs an operator at the terminal, or --restart-command.",
 );
@@ -36,7 +36,7 @@ export async function runRestorePreflight(
   script: RestoreSnapshotScript,
   run: PreflightContext,
 ): Promise<readonly PreflightFinding[]> {
-  const surveys = await fetchClusterStatus(run, SURVEY_TIMEOUT_MS);
+  const surveys = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
   return script['in-place'] ? checkInPlace(script, run, surveys) : checkEmptyPeer(script, run, surveys);
 }
 
@@ -95,7 +95,7 @@ async function checkInPlace(
       ...(isForced ? [await checkCanStartTemporaryServer(run, snapshot.flavour)] : []),
       ...listNotices(snapshot),
       ...(needsStandbyRestart(await session.peer.sealStatus({ signal: run.signal }), run.cluster)
-        ? [STALE_STANDBYS]
+        ? [STALE_STANDBYS_NOTICE]
         : []),
     ];
   });

@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
 const START_TIMEOUT_MS = 120_000;
 
-const survey = (run: CeremonyContext, peers: readonly Peer[]): Promise<readonly PeerStatus[]> =>
+const fetchStatuses = (run: CeremonyContext, peers: readonly Peer[]): Promise<readonly PeerStatus[]> =>
   fetchPeerStatuses(peers, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
 
 function waitForAll(
@@ -35,7 +35,7 @@ function waitForAll(
 ): Promise<readonly PeerStatus[]> {
   const polling = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   return pollUntil(
-    () => survey(run, peers),
+    () => fetchStatuses(run, peers),
     (surveys) => surveys.every(isReady),
     polling,
   );
@@ -54,10 +54,10 @@ export function rejoinRaftPeersStep(
     async run(run) {
       const source = await plan.source(run);
       const { peers } = run.cluster;
-      for (const { peer, state } of await survey(run, peers))
+      for (const { peer, state } of await fetchStatuses(run, peers))
         if (state === 'unreachable') await startPeer(run, peer, isInPlace);
       await restartPeersWithStaleSealConfig(run, plan, source);
-      for (const { peer, state } of await survey(run, peers)) {
+      for (const { peer, state } of await fetchStatuses(run, peers)) {
         if (state !== 'uninitialised') continue;
         const active = await requireActivePeer(run);
         if (await joinRaftCluster(peer, active, { signal: run.signal }))
@@ -105,15 +105,15 @@ export async function restartPeersWithStaleSealConfig(
   if (quorum === undefined || opensItself) return;
   const isOutdated = ({ state, seal }: PeerStatus): boolean =>
     state === 'sealed' && seal !== undefined && !hasSameThresholdAndShareCount(seal, quorum);
-  for (const { peer } of (await survey(run, run.cluster.peers)).filter(isOutdated)) {
+  for (const { peer } of (await fetchStatuses(run, run.cluster.peers)).filter(isOutdated)) {
     const isBack = async (): Promise<boolean> =>
-      (await survey(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
+      (await fetchStatuses(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
     await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
     if (after?.seal === undefined) throw peersNotReadyError([`${peer.name} is unreachable after its restart`]);
     if (isOutdated(after))
-      throw missedRestore(`${peer.name} expects ${formatThresholdAndShareCount(after.seal)} shares`);
+      throw missedRestoreError(`${peer.name} expects ${formatThresholdAndShareCount(after.seal)} shares`);
   }
 }
 
@@ -123,7 +123,7 @@ export async function unsealRestoredPeers(
   plan: SnapshotRestorePlan,
   source: SnapshotToRestore,
 ): Promise<void> {
-  const sealed = (await survey(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
+  const sealed = (await fetchStatuses(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
     state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
   );
   if (source.opensItself || sealed.length === 0) return;
@@ -131,13 +131,13 @@ export async function unsealRestoredPeers(
   const held = run.remote === undefined ? plan.held : undefined;
   if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
   const refused: CeremonyContext['people']['refused'] = (error) =>
-    isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestore(error.message)) : run.people.refused(error);
+    isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestoreError(error.message)) : run.people.refused(error);
   const options = held === undefined ? { set } : { set, kept: held.list };
   const left = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
   if (left.length > 0) throw peersNotReadyError(left.map(({ peer, why }) => prefixWithPeerName(peer, why)));
 }
 
-function missedRestore(evidence: string): QuorateError {
+function missedRestoreError(evidence: string): QuorateError {
   return new QuorateError('not-ready', `a peer does not have the snapshot's data: ${evidence}`.slice(0, 390), {
     hint: 'If all peers are sealed, unseal them with the current shares (quorate unseal). Otherwise start that peer with an empty data folder. Then resume the ceremony.',
   });

@@ -39,7 +39,7 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
         const active = await requireActivePeer(run);
         if (!needsStandbyRestart(await active.sealStatus({ signal: run.signal }), run.cluster)) return;
         const peer = run.cluster.peers.find(
-          (one) => one !== active && !isPeerRestarted(run, one) && !wasSealed(run, one),
+          (one) => one !== active && !isPeerRestarted(run, one) && !wasUnsealedAfterUpload(run, one),
         );
         if (peer === undefined) return;
         const seal = await peer.sealStatus({ signal: run.signal });
@@ -62,7 +62,7 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
 }
 
 /** Reports whether this ceremony unsealed the peer after the upload, which reloaded its mounts and policies. */
-function wasSealed({ events }: CeremonyContext, { name, unsealPath }: Peer): boolean {
+function wasUnsealedAfterUpload({ events }: CeremonyContext, { name, unsealPath }: Peer): boolean {
   const upload = events.findLastIndex((one) => one.event === 'check' && one.code === SNAPSHOT_UPLOAD_CHECK);
   return filterRecordLines(events.slice(upload), 'share.accepted').some(
     ({ peer, request }) => peer === name && request.endsWith(unsealPath),

@@ -38,14 +38,14 @@ export function postRestoreCleanupStep(
         await saveRosterInRecordFolder(run, roster);
       for (const text of await notes(run)) await recordAndShowNote(run, text);
       const leader = await requireActivePeer(run);
-      const session = await attempt(run, () => run.login(leader));
+      const session = await tryCleanupTask(run, () => run.login(leader));
       if (session === undefined) {
         await recordTokens(run, undefined);
         return;
       }
       try {
-        for (const cleanUp of cleanUps) await attempt(run, () => cleanUp(run, session));
-        await recordTokens(run, await attempt(run, () => listRootTokens(session)));
+        for (const cleanUp of cleanUps) await tryCleanupTask(run, () => cleanUp(run, session));
+        await recordTokens(run, await tryCleanupTask(run, () => listRootTokens(session)));
       } finally {
         session.close();
       }
@@ -82,7 +82,7 @@ async function recordTokens(
 }
 
 /** Runs `work`, and reports a failure without throwing: the cluster is already restored and unsealed. */
-async function attempt<T>(run: CeremonyContext, work: () => Promise<T>): Promise<T | undefined> {
+async function tryCleanupTask<T>(run: CeremonyContext, work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await work();
   } catch (error) {

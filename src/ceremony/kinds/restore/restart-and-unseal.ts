@@ -18,7 +18,7 @@ import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import { selectRestorePeer, recordRestoreResult, type SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
-const OLD_SEAL = 'old-seal';
+const OLD_SEAL_CHECK = 'old-seal';
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
 const START_TIMEOUT_MS = 60_000;
@@ -34,13 +34,13 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
     id: 'restart',
     title: "restart the peer, which then auto-unseals or waits for the snapshot's shares",
     who: 'administrator',
-    done: (run) => findRecordedChecks(run.events, OLD_SEAL).some(({ ok }) => ok),
+    done: (run) => findRecordedChecks(run.events, OLD_SEAL_CHECK).some(({ ok }) => ok),
     async run(run) {
       const peer = selectRestorePeer(run, plan);
       const source = await plan.source(run);
       const quorum = source.opensItself ? undefined : source.quorum;
       const isOld = (): Promise<boolean> =>
-        quorum === undefined ? opensAsOld(run, plan) : hasOldSeal(run, plan, quorum);
+        quorum === undefined ? restartAndCheckClusterId(run, plan) : restartAndCheckSeal(run, plan, quorum);
       while (!(await isOld())) {
         const finding = `${peer.name} was restarted before it had applied the snapshot`;
         await recordRestoreResult(run, false, finding);
@@ -49,7 +49,7 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
       }
       await run.record({
         event: 'check',
-        code: OLD_SEAL,
+        code: OLD_SEAL_CHECK,
         ok: true,
         finding:
           quorum === undefined
@@ -64,7 +64,7 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
  * Has the peer restarted.
  * @returns false if it auto-unseals with a cluster ID other than the snapshot's.
  */
-async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<boolean> {
+async function restartAndCheckClusterId(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   const { clusterId } = await plan.source(run);
   // The peer seals itself for a few seconds while it applies the snapshot. Do not mistake that for the restart.
@@ -80,13 +80,13 @@ async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Prom
  * @returns false if it comes back with the temporary seal.
  * @throws QuorateError `not-ready` if it has neither.
  */
-async function hasOldSeal(
+async function restartAndCheckSeal(
   run: CeremonyContext,
   plan: SnapshotRestorePlan,
   quorum: ThresholdAndShareCount,
 ): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
-  let why = await whyNotOldSeal(run, peer, quorum);
+  let why = await describeSealMismatch(run, peer, quorum);
   for (let asked = 0; why !== undefined; asked += 1) {
     if (asked === MAX_PROMPTS) {
       throw new QuorateError('not-ready', why, {
@@ -95,12 +95,12 @@ async function hasOldSeal(
     }
     if (asked > 0) run.people.say(`  ${why}.`);
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    const isBack = async (): Promise<boolean> => (await whyNotOldSeal(run, peer, quorum)) === undefined;
+    const isBack = async (): Promise<boolean> => (await describeSealMismatch(run, peer, quorum)) === undefined;
     await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const seal = await waitForSealStatus(run, peer);
     const size = chooseTemporaryInitShareCount(quorum);
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
-    why = await whyNotOldSeal(run, peer, quorum);
+    why = await describeSealMismatch(run, peer, quorum);
   }
   return true;
 }
@@ -115,7 +115,7 @@ function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<Sea
   });
 }
 
-async function whyNotOldSeal(
+async function describeSealMismatch(
   run: CeremonyContext,
   peer: Peer,
   quorum: ThresholdAndShareCount,

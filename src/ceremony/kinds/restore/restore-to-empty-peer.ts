@@ -7,7 +7,7 @@ import { requireActivePeer } from '../../cluster/active-node.ts';
 import { filterRecordLines } from '../../record/events.ts';
 import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
-  type TemporaryInitForRestore,
+  type TemporaryCluster,
   type TemporaryInitKeys,
   chooseTemporaryInitShareCount,
 } from '../../snapshot/init-before-restore.ts';
@@ -28,7 +28,7 @@ const OLD_DATA_FIELD = 'where the old data folders are';
 const MAX_UPLOADS = 3;
 const REQUEST_TIMEOUT_MS = 5000;
 /** `retry_join` tries every 2 s. */
-const SELF_JOIN_MS = 6000;
+const RETRY_JOIN_WAIT_MS = 6000;
 const POLL_INTERVAL_MS = 500;
 
 /** Has the operators set the old data aside and start one empty peer, and verifies the result. */
@@ -39,12 +39,12 @@ export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
     who: 'administrator',
     done: async (run) => {
       if (isSnapshotRestored(run)) return true;
-      return (await whyNotEmpty(run, plan)) === undefined;
+      return (await describeEmptyPeerProblem(run, plan)) === undefined;
     },
     async run(run) {
       const peer = selectRestorePeer(run, plan);
       const source = await plan.source(run);
-      if (plan.allowsNewServers && (await whyNotEmpty(run, plan)) === undefined) return recordEmpty(run, peer);
+      if (plan.allowsNewServers && (await describeEmptyPeerProblem(run, plan)) === undefined) return recordEmpty(run, peer);
       if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, OLD_DATA_FIELD))) {
         const say =
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
@@ -58,9 +58,9 @@ export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
         say:
           `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
           `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
-          `snapshot's size is ${sizeOf(source)}.`,
+          `snapshot's size is ${formatSnapshotSize(source)}.`,
         task: { action: 'start-empty', peer: peer.name },
-        why: () => whyNotEmpty(run, plan),
+        why: () => describeEmptyPeerProblem(run, plan),
       });
       await recordEmpty(run, peer);
     },
@@ -72,12 +72,12 @@ function recordEmpty(run: CeremonyContext, { name }: Peer): Promise<void> {
   return run.record({ event: 'check', code: 'empty', ok: true, finding });
 }
 
-function sizeOf({ size }: SnapshotToRestore): string {
+function formatSnapshotSize({ size }: SnapshotToRestore): string {
   return size < 1e6 ? 'less than 1 MB' : `${Math.round(size / 1e6)} MB`;
 }
 
 /** Returns the reason why the cluster is not yet a single empty peer, or undefined if it is. */
-async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
+async function describeEmptyPeerProblem(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
   const peer = selectRestorePeer(run, plan);
   const { opensItself } = await plan.source(run);
   const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
@@ -99,7 +99,7 @@ async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Pro
 /** Initialises a temporary cluster, because only an initialised server accepts a snapshot. */
 export function initialiseEmptyPeerStep(
   plan: SnapshotRestorePlan,
-  throwaway: TemporaryInitForRestore,
+  throwaway: TemporaryCluster,
   check?: (run: CeremonyContext) => Promise<void>,
 ): CeremonyStep {
   return {
@@ -115,7 +115,7 @@ export function initialiseEmptyPeerStep(
       await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
-      if (opensItself) await assertAlone(run, peer);
+      if (opensItself) await assertNoPeerJoined(run, peer);
     },
   };
 }
@@ -126,14 +126,14 @@ export function initialiseEmptyPeerStep(
  * 2.0.1).
  * @throws QuorateError `not-ready`.
  */
-async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
+async function assertNoPeerJoined(run: CeremonyContext, peer: Peer): Promise<void> {
   const others = run.cluster.peers.filter((one) => one !== peer);
   const listAnswering = async (): Promise<readonly PeerStatus[]> => {
     const surveys = await fetchPeerStatuses(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
     return surveys.filter(({ state }) => state !== 'unreachable');
   };
   const isSettled = (surveys: readonly PeerStatus[]): boolean => surveys.length === 0 || surveys.some(hasData);
-  const polling = { timeoutMs: SELF_JOIN_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  const polling = { timeoutMs: RETRY_JOIN_WAIT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
   throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} automatically, before the restore`, {
@@ -144,7 +144,7 @@ async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
 const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
 /** Force-restores the snapshot, which replaces all the peer's data, including its seal configuration. */
-export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: TemporaryInitForRestore): CeremonyStep {
+export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: TemporaryCluster): CeremonyStep {
   return {
     id: 'restore',
     title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
@@ -158,7 +158,7 @@ export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: Temporary
         const peer = selectRestorePeer(run, plan);
         const source = await plan.source(run);
         for (let tries = 1; ; tries += 1) {
-          await send(run, peer, source, held);
+          await sendSnapshot(run, peer, source, held);
           const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
           if (await run.people.progress(title, () => waitForSnapshotApplied(run, peer, held))) break;
           const finding = `${peer.name} accepted the snapshot but did not apply it: it was restarted too early, or its log shows the reason`;
@@ -178,7 +178,7 @@ export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: Temporary
   };
 }
 
-async function send(
+async function sendSnapshot(
   run: CeremonyContext,
   peer: Peer,
   source: SnapshotToRestore,

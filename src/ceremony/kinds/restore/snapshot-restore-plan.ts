@@ -37,7 +37,7 @@ export interface SnapshotRestorePlan {
   source(run: CeremonyContext): Promise<SnapshotToRestore>;
 }
 
-const RESTORED = 'restored';
+const RESTORED_CHECK = 'restored';
 /** The code of the check that is recorded before a snapshot is sent to a serving cluster. */
 export const SNAPSHOT_UPLOAD_CHECK = 'restore-sending';
 
@@ -56,7 +56,7 @@ export function selectRestorePeer(
 
 /** Reports whether the record shows that the snapshot was applied. */
 export const isSnapshotRestored = (run: Pick<CeremonyContext, 'events'>): boolean =>
-  findRecordedChecks(run.events, RESTORED).at(-1)?.ok === true;
+  findRecordedChecks(run.events, RESTORED_CHECK).at(-1)?.ok === true;
 
 /** Reports whether a snapshot was sent that the cluster may still apply. */
 export const isRestorePending = (run: Pick<CeremonyContext, 'events'>): boolean =>
@@ -67,4 +67,4 @@ export const isRestorePending = (run: Pick<CeremonyContext, 'events'>): boolean 
  * @param ok false if the peer was restarted too early, so that the restore begins again.
  */
 export const recordRestoreResult = (run: CeremonyContext, ok: boolean, finding: string): Promise<void> =>
-  run.record({ event: 'check', code: RESTORED, ok, finding });
+  run.record({ event: 'check', code: RESTORED_CHECK, ok, finding });

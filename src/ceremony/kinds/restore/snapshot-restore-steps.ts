@@ -1,5 +1,5 @@
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { TemporaryInitForRestore } from '../../snapshot/init-before-restore.ts';
+import { TemporaryCluster } from '../../snapshot/init-before-restore.ts';
 import { startEmptyPeerStep, initialiseEmptyPeerStep, forceRestoreStep } from './restore-to-empty-peer.ts';
 import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './restart-and-unseal.ts';
@@ -12,7 +12,7 @@ export function restoreToEmptyPeerSteps(
   plan: SnapshotRestorePlan,
   check?: (run: CeremonyContext) => Promise<void>,
 ): readonly CeremonyStep[] {
-  const throwaway = new TemporaryInitForRestore();
+  const throwaway = new TemporaryCluster();
   const load = [
     startEmptyPeerStep(plan),
     initialiseEmptyPeerStep(plan, throwaway, check),

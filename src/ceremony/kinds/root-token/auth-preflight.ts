@@ -13,7 +13,7 @@ import {
   UNAUTHENTICATED_CHECK_CODE,
 } from '../../root-generation/unauthenticated-endpoints.ts';
 
-const UNCHECKED =
+const DEFERRED_CHECKS_NOTICE =
   'Not checked without authentication: the ceremony lock, rotations in progress, the existing root tokens, and the plan against ' +
   'the server. The lock, the root tokens and the plan are checked with the root token, before the plan is applied.';
 
@@ -51,7 +51,7 @@ export async function runUnauthenticatedPreflight(
   return [
     passedCheck(UNAUTHENTICATED_CHECK_CODE, `${session.peer.name} allows unauthenticated root token generation`),
     preflightNotice(UNAUTHENTICATED_CHECK_CODE, `This ceremony runs without authentication: ${error.message}`),
-    preflightNotice(UNAUTHENTICATED_CHECK_CODE, UNCHECKED),
+    preflightNotice(UNAUTHENTICATED_CHECK_CODE, DEFERRED_CHECKS_NOTICE),
     ...(await diffPlanAgainstServer(session, plan)),
   ];
 }

@@ -6,8 +6,8 @@ import { withPeerSession } from '../../cluster/active-node.ts';
 import { testAutoUnsealEncryption } from '../../rotation/check-seal-can-encrypt.ts';
 import type { PeerStatus } from '../../cluster/peer-status.ts';
 
-const OVERRIDE = 'quorate seal --without-quorum';
-const SEVERAL_HSMS =
+const OVERRIDE_COMMAND = 'quorate seal --without-quorum';
+const MULTI_HSM_HINT =
   'A seal with several HSMs can unseal with its threshold of HSMs, but needs encrypt_min of them to encrypt. Run quorate hsm doctor to see which HSMs respond.';
 
 /**
@@ -18,34 +18,34 @@ const SEVERAL_HSMS =
  */
 export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<string> {
   const active = surveys.find(({ state }) => state === 'active');
-  if (active === undefined) throw untested('there is no active node');
+  if (active === undefined) throw sealUntestedError('there is no active node');
   const { peer, seal } = active;
   const storage = seal?.storageType ?? '';
-  if (storage !== '' && storage !== 'raft') throw untested(`the test needs Raft storage, and this is ${storage}`);
-  const trial = await tryOn(run, peer);
+  if (storage !== '' && storage !== 'raft') throw sealUntestedError(`the test needs Raft storage, and this is ${storage}`);
+  const trial = await testSealOnPeer(run, peer);
   if (trial.result === 'encrypts') return peer.name;
-  if (trial.result === 'unknown') throw untested(trial.why);
+  if (trial.result === 'unknown') throw sealUntestedError(trial.why);
   const risk =
     seal?.type === 'quorate-kms'
-      ? `${SEVERAL_HSMS} If too few HSMs respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster anyway`
+      ? `${MULTI_HSM_HINT} If too few HSMs respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster anyway`
       : `${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
     `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
-    { hint: `${risk}: ${OVERRIDE}` },
+    { hint: `${risk}: ${OVERRIDE_COMMAND}` },
   );
 }
 
 /** Tests the seal on one peer. An unresponsive key service makes the request time out. */
-function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof testAutoUnsealEncryption> {
+function testSealOnPeer(run: CeremonyContext, peer: Peer): ReturnType<typeof testAutoUnsealEncryption> {
   return withPeerSession(run, peer, testAutoUnsealEncryption).catch((error: unknown) => {
     rethrowUnexpected(error);
-    throw untested(error.message);
+    throw sealUntestedError(error.message);
   });
 }
 
-function untested(why: string): QuorateError {
+function sealUntestedError(why: string): QuorateError {
   return new QuorateError('preflight-failed', `nothing was sealed, because auto-unseal could not be tested: ${why}`, {
-    hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE}`,
+    hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE_COMMAND}`,
   });
 }

@@ -12,9 +12,9 @@ import {
 } from '../../cluster/peer-status.ts';
 
 /** Vault seals only the active node, so an election follows each seal. With Raft's defaults, one takes up to 10 s. */
-const ELECTION_MS = 30_000;
+const VAULT_SEAL_TIMEOUT_MS = 30_000;
 /** Shorter, because OpenBao needs no election. */
-const RETRY_MS = 15_000;
+const OPENBAO_SEAL_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 500;
 /**
  * A peer that has lost leadership since it started sometimes hangs on a seal request and all later requests (OpenBao
@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** Logs in to every unsealed peer, while there is still a leader to issue tokens. */
 export async function logInToAllPeers(run: CeremonyContext): Promise<ReadonlyMap<Peer, PeerSession>> {
   const sessions = new Map<Peer, PeerSession>();
-  for (const { peer } of (await surveySeals(run)).filter(isPeerUnsealed)) {
+  for (const { peer } of (await fetchSealStates(run)).filter(isPeerUnsealed)) {
     try {
       sessions.set(peer, await run.login(peer));
     } catch (error) {
@@ -45,7 +45,7 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
   let [openBefore, sealedOneAt] = [Infinity, Date.now()];
   const why = new Map<string, string>();
   for (;;) {
-    const surveys = await surveySeals(run);
+    const surveys = await fetchSealStates(run);
     const open = surveys.filter(isPeerUnsealed);
     const standbysFirst = open.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
     for (const { peer } of standbysFirst) {
@@ -53,7 +53,7 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
       const refusal = session === undefined ? 'could not log in to this peer' : await sealPeer(run, session);
       if (refusal !== undefined) why.set(peer.name, refusal);
     }
-    const after = await surveySeals(run);
+    const after = await fetchSealStates(run);
     const left = after.filter(isPeerUnsealed);
     if (left.length === 0) {
       await recordPeers(
@@ -68,13 +68,13 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
       why: why.get(peer.name) ?? 'accepted the seal request, but is still unsealed',
     }));
     const isVault = left.every(({ seal }) => seal?.flavour === 'vault');
-    const isLate = Date.now() - sealedOneAt > (isVault ? ELECTION_MS : RETRY_MS);
+    const isLate = Date.now() - sealedOneAt > (isVault ? VAULT_SEAL_TIMEOUT_MS : OPENBAO_SEAL_TIMEOUT_MS);
     if (
       isVault &&
       left.every(({ state }) => state === 'standby') &&
       (isLate || left.length <= countStandbysThatCannotBeSealed(after))
     ) {
-      await stopByHand(run, left).catch((error: unknown) => {
+      await promptToStopStandbys(run, left).catch((error: unknown) => {
         throw isQuorateError(error, 'terminal-needed') ? stillUnsealedError(reasons) : error;
       });
     } else if (isLate) {
@@ -87,7 +87,7 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
 /**
  * Fetches the peers' states, falling back to the seal status: health and leader requests may fail during an election.
  */
-async function surveySeals(run: CeremonyContext): Promise<readonly PeerStatus[]> {
+async function fetchSealStates(run: CeremonyContext): Promise<readonly PeerStatus[]> {
   const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
   return Promise.all(
     surveys.map(async (survey): Promise<PeerStatus> => {
@@ -104,7 +104,7 @@ export function countStandbysThatCannotBeSealed(surveys: readonly PeerStatus[]):
   return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
 }
 
-async function stopByHand(run: CeremonyContext, standbys: readonly PeerStatus[]): Promise<void> {
+async function promptToStopStandbys(run: CeremonyContext, standbys: readonly PeerStatus[]): Promise<void> {
   for (const { peer, seal } of standbys) {
     // With auto-unseal, a restart would unseal the peer again.
     const action = seal?.recoverySeal === true ? 'stop' : 'restart';

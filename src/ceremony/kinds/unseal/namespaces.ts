@@ -4,7 +4,7 @@ import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts
 import type { UnsealFailure } from '../../unseal/peer-unseal-state.ts';
 
 /** Unseals the sealed peers of one cluster or namespace. */
-type Open = (run: CeremonyContext) => Promise<readonly UnsealFailure[]>;
+type UnsealFunction = (run: CeremonyContext) => Promise<readonly UnsealFailure[]>;
 
 /** Sorts parents first: a namespace inside a sealed one can be neither seen nor unsealed. */
 function parentsFirst(namespaces: readonly string[]): readonly string[] {
@@ -20,12 +20,12 @@ function parentsFirst(namespaces: readonly string[]): readonly string[] {
 export async function unsealNamespaces(
   run: CeremonyContext,
   namespaces: readonly string[],
-  open: Open,
+  open: UnsealFunction,
 ): Promise<readonly UnsealFailure[]> {
   const left: UnsealFailure[] = [];
   for (const namespace of parentsFirst(namespaces)) {
     try {
-      const inside = await enter(run, namespace);
+      const inside = await enterNamespace(run, namespace);
       if (await isUnsealed(inside)) {
         await run.record({ event: 'note', text: `the namespace ${namespace} is unsealed` });
         continue;
@@ -46,7 +46,7 @@ export async function unsealNamespaces(
 }
 
 export async function areNamespacesUnsealed(run: CeremonyContext, namespaces: readonly string[]): Promise<boolean> {
-  for (const namespace of namespaces) if (!(await isUnsealed(await enter(run, namespace)))) return false;
+  for (const namespace of namespaces) if (!(await isUnsealed(await enterNamespace(run, namespace)))) return false;
   return true;
 }
 
@@ -54,7 +54,7 @@ async function isUnsealed(run: CeremonyContext): Promise<boolean> {
   return (await fetchClusterStatus(run)).every(isPeerUnsealed);
 }
 
-async function enter(run: CeremonyContext, namespace: string): Promise<CeremonyContext> {
+async function enterNamespace(run: CeremonyContext, namespace: string): Promise<CeremonyContext> {
   if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot unseal namespaces');
   const { roster: _, ...rest } = run;
   const place = await run.enter(namespace);

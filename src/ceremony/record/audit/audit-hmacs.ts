@@ -31,7 +31,7 @@ export function extractAuditHmacInput(event: RecordEvent): AuditHashInput | unde
   }
 }
 
-interface Recording {
+interface RecordWriter {
   readonly events: readonly RecordLine[];
   record(event: RecordEvent): Promise<void>;
 }
@@ -42,7 +42,7 @@ interface Recording {
  * @param open returns a session on an unsealed server; this function closes it.
  */
 export async function recordAuditHmacs(
-  run: Recording,
+  run: RecordWriter,
   text: AuditHashInput,
   open: () => PeerSession | Promise<PeerSession>,
 ): Promise<void> {
@@ -64,7 +64,7 @@ export async function recordAuditHmacs(
  * and later does so for operations that need a token. Like `recordAuditHmacs`, it never stops a ceremony.
  */
 export async function recordResponseAuditHmacs(
-  run: Recording,
+  run: RecordWriter,
   session: PeerSession,
   {
     purpose,

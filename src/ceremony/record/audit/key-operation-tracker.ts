@@ -5,7 +5,7 @@ const OPERATION_CALL = /^(?<operation>.+)\/(?<call>init|attempt|update|verify)$/
 const MAX_TRACKED_OPERATIONS = 1000;
 const ANY_LOG = '';
 
-const savedStarts = v.array(v.tuple([v.string(), v.array(v.string())]));
+const savedStartsSchema = v.array(v.tuple([v.string(), v.array(v.string())]));
 
 /** The fields of an `AuditedRequest` that identify its operation. */
 interface TrackedCall {
@@ -52,6 +52,6 @@ export class AuditedKeyOperationTracker {
   }
 
   restore(saved: unknown): void {
-    if (v.is(savedStarts, saved)) for (const [key, start] of saved) this.#starts.set(key, start);
+    if (v.is(savedStartsSchema, saved)) for (const [key, start] of saved) this.#starts.set(key, start);
   }
 }

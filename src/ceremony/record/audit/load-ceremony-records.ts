@@ -52,7 +52,7 @@ export class RecordedCeremonies {
       if (found === undefined) continue;
       const state = `${found.ino} ${found.size} ${found.mtimeMs}`;
       if (this.#read.get(name)?.state === state) continue;
-      const ceremony = await read(file);
+      const ceremony = await readRecordSummary(file);
       this.#read.set(name, { state, ceremony });
       for (const text of [...(ceremony?.texts.values() ?? [])].flat()) {
         if (ceremony !== undefined) this.#owners.set(text, ceremony);
@@ -127,7 +127,7 @@ function matchesRecordedCall(recorded: RecordedRequest, call: AuditedRequest, to
   return call.operation === 'delete' && matchesAuditedRequest({ ...rest, request, at: to }, call);
 }
 
-async function read(file: string): Promise<RecordedCeremony | undefined> {
+async function readRecordSummary(file: string): Promise<RecordedCeremony | undefined> {
   try {
     const { lines } = await readRecord(file);
     return lines.length === 0 ? undefined : summariseRecordForAudit(lines);

@@ -60,7 +60,7 @@ export interface AuditCorrelation {
   readonly others: readonly KeyOperationOutsideCeremony[];
 }
 
-const time = (at: number): string => new Date(at).toISOString();
+const formatIsoTime = (at: number): string => new Date(at).toISOString();
 
 interface Match {
   readonly state: MatchState;
@@ -68,10 +68,10 @@ interface Match {
 }
 
 /** Finds each of a ceremony's requests in the logs. Each log entry matches at most one request. */
-function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
+function matchRequests(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
   const used = new Set<AuditedRequest>();
   const found = new Map<RecordedRequest, Match>();
-  const mayBeOpaque = !startedUnlogged(ceremony, logged);
+  const mayBeOpaque = !ranBeforeVault2Upgrade(ceremony, logged);
   for (const recorded of ceremony.calls) {
     const text = recorded.nonce ?? recorded.accessor ?? '';
     const texts = ceremony.texts.get(text);
@@ -87,7 +87,7 @@ function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): R
     const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
     const call = certain ?? guess;
     if (call === undefined) {
-      found.set(recorded, unlogged(ceremony, recorded, logged, isOwn));
+      found.set(recorded, classifyUnmatchedRequest(ceremony, recorded, logged, isOwn));
       continue;
     }
     used.add(call);
@@ -100,7 +100,7 @@ function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): R
  * Reports whether the logs contain the write of the ceremony's nonce to the lock, with no start in Vault 2 format
  * before it. If so, the ceremony ran before an upgrade, and entries in that format belong to later operations.
  */
-function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
+function ranBeforeVault2Upgrade({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
   const own = new Set([...texts.values()].flat());
   const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
   return (
@@ -108,22 +108,22 @@ function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly Aud
   );
 }
 
-const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
+const REKEY_PATH = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
 
 /**
  * Classifies a request that is in no log. Vault does not log the requests of an unauthenticated rotation, and all
  * rotations are unauthenticated before 2.0. The write of the nonce to the ceremony lock is logged, but the trial
  * rotation of an init has no lock.
  */
-function unlogged(
+function classifyUnmatchedRequest(
   ceremony: RecordedCeremony,
   { request, nonce, isTrial }: RecordedRequest,
   logged: readonly AuditedRequest[],
   isOwn: (call: AuditedRequest) => boolean,
 ): Match {
-  if (!REKEY.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
+  if (!REKEY_PATH.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
   // Only during the ceremony: a log may span the upgrade to Vault 2.
-  const logsRotations = logged.some(({ path, at }) => REKEY.test(path) && at >= ceremony.from && at <= ceremony.to);
+  const logsRotations = logged.some(({ path, at }) => REKEY_PATH.test(path) && at >= ceremony.from && at <= ceremony.to);
   if (logsRotations) return { state: 'missing' };
   if (!request.endsWith('/init') || nonce === undefined || isTrial === true) return { state: 'not logged' };
   const lock = logged.find(isOwn);
@@ -137,9 +137,9 @@ export function correlateWithAuditLogs(
   logged: readonly AuditedRequest[],
   records: readonly RecordedCeremony[],
 ): Omit<AuditCorrelation, 'logs'> {
-  const found = match(ceremony, logged);
-  const left = groupRequestsByKeyOperation(logged).filter((operation) => !explains(ceremony, found, operation));
-  const matches = left.length === 0 ? [] : records.map((one) => [one, match(one, logged)] as const);
+  const found = matchRequests(ceremony, logged);
+  const left = groupRequestsByKeyOperation(logged).filter((operation) => !isOperationOfCeremony(ceremony, found, operation));
+  const matches = left.length === 0 ? [] : records.map((one) => [one, matchRequests(one, logged)] as const);
   return {
     calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
       seq,
@@ -147,12 +147,12 @@ export function correlateWithAuditLogs(
       // Only the log shows which of the two endpoints revoked the token.
       request: accessor === undefined || call === undefined ? request : `POST ${call.path}`,
       state,
-      ...(call === undefined ? {} : { time: time(call.at) }),
+      ...(call === undefined ? {} : { time: formatIsoTime(call.at) }),
     })),
     others: left.map((operation) => {
-      const owner = matches.find(([one, theirs]) => explains(one, theirs, operation))?.[0];
+      const owner = matches.find(([one, theirs]) => isOperationOfCeremony(one, theirs, operation))?.[0];
       return {
-        ...describe(operation),
+        ...summariseOperation(operation),
         meanwhile: operation.calls.some((call) => isWithinTimeWindow(call, ceremony.from, ceremony.to)),
         ...(owner === undefined ? {} : { ceremony: owner.id }),
       };
@@ -160,7 +160,7 @@ export function correlateWithAuditLogs(
   };
 }
 
-function explains(
+function isOperationOfCeremony(
   ceremony: RecordedCeremony,
   found: ReadonlyMap<RecordedRequest, Match>,
   { calls }: AuditedKeyOperation,
@@ -176,17 +176,17 @@ function explains(
   return started && unanswered.some(({ after, at }) => isWithinTimeWindow(only, after, at));
 }
 
-const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
+const SHARE_OPERATION_PATH = /\/(?:init|attempt|update|verify|unseal)$/;
 
-function describe({ kind, calls }: AuditedKeyOperation): Omit<KeyOperationOutsideCeremony, 'meanwhile' | 'ceremony'> {
+function summariseOperation({ kind, calls }: AuditedKeyOperation): Omit<KeyOperationOutsideCeremony, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
-  const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));
+  const completed = calls.some((call) => call.completed || !SHARE_OPERATION_PATH.test(call.path));
   const hidden = calls.some(({ opaque, path }) => opaque && /\/(?:update|verify)$/.test(path));
   return {
     kind,
-    from: time(calls[0]?.at ?? 0),
-    to: time(calls.at(-1)?.at ?? 0),
+    from: formatIsoTime(calls[0]?.at ?? 0),
+    to: formatIsoTime(calls.at(-1)?.at ?? 0),
     calls: calls.length,
     ...omitUndefined({ completed: !completed && hidden ? undefined : completed, who, address }),
   };

@@ -4,7 +4,7 @@ import { isRecord } from '../../../vault/responses/field-reader.ts';
 import { AuditedKeyOperationTracker } from './key-operation-tracker.ts';
 
 /** Ceremonies write their nonce to this entry. Vault 1 does not log the rotation's own requests. */
-const LOCK = 'ceremony-lock';
+const LOCK_ENTRY_NAME = 'ceremony-lock';
 
 /** A request as it appears in a server's audit log. */
 export interface AuditedRequest {
@@ -54,11 +54,11 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
     path: request.path,
     operation: request.operation,
     namespace: (request.namespace?.path ?? '').replace(/\/$/, ''),
-    nonces: texts(
+    nonces: collectUniqueStrings(
       given['nonce'],
-      START.test(request.path) && !refused ? hashedReply : undefined,
+      OPERATION_START_PATH.test(request.path) && !refused ? hashedReply : undefined,
       ...(entry.operationStart ?? []),
-      request.path.endsWith(`/${LOCK}`)
+      request.path.endsWith(`/${LOCK_ENTRY_NAME}`)
         ? (given['data'] as Readonly<Record<string, unknown>> | undefined)?.['nonce']
         : undefined,
       // A finished operation has empty nonces, and the HMAC of an empty string would link all such operations.
@@ -66,7 +66,7 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
       said['complete'] === true && said['verification_required'] === true ? said['verification_nonce'] : undefined,
     ),
     opaque: hashedReply !== undefined,
-    accessors: texts(entry.auth?.accessor, request.path.startsWith('auth/token/') ? given['accessor'] : undefined),
+    accessors: collectUniqueStrings(entry.auth?.accessor, request.path.startsWith('auth/token/') ? given['accessor'] : undefined),
     answered: type === 'response',
     refused,
     completed: said['complete'] === true || said['sealed'] === false,
@@ -74,7 +74,7 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
   };
 }
 
-const START = /\/(?:init|attempt)$/;
+const OPERATION_START_PATH = /\/(?:init|attempt)$/;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -95,11 +95,11 @@ function parseLoggedResponse(data: Fields): { readonly said: Fields; readonly ha
   }
 }
 
-function texts(...values: readonly unknown[]): readonly string[] {
+function collectUniqueStrings(...values: readonly unknown[]): readonly string[] {
   return [...new Set(values.filter((one): one is string => typeof one === 'string' && one !== ''))];
 }
 
-const KINDS: readonly (readonly [RegExp, string])[] = [
+const KEY_OPERATION_KINDS: readonly (readonly [RegExp, string])[] = [
   [/^sys\/(?:rotate\/root|rekey)\/(?:init|update|verify)$/, 'rotation of the root key, or drill'],
   [/^sys\/(?:rotate\/recovery|rekey-recovery-key)\/(?:init|update|verify)$/, 'rotation of the recovery key, or drill'],
   [/^sys\/(?:replication\/.+\/)?generate-[a-z-]+\/(?:attempt|update)$/, 'generation of a root token'],
@@ -111,7 +111,7 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
 
 /** Returns the kind of key operation, seal or snapshot restore that a write to `path` belongs to, if any. */
 export function classifyKeyOperationPath(path: string): string | undefined {
-  return KINDS.find(([pattern]) => pattern.test(path))?.[1];
+  return KEY_OPERATION_KINDS.find(([pattern]) => pattern.test(path))?.[1];
 }
 
 /**
@@ -143,7 +143,7 @@ export class DeduplicatedAuditLogRequests {
       .sort((a, b) => a.at - b.at)
       .map((call) => {
         const start = tracker.track(call, this.#logs.get(call.id) ?? '');
-        return start === undefined ? call : { ...call, nonces: texts(...call.nonces, ...start) };
+        return start === undefined ? call : { ...call, nonces: collectUniqueStrings(...call.nonces, ...start) };
       });
   }
 }
@@ -152,8 +152,8 @@ function mergeRequests(one: AuditedRequest, other: AuditedRequest): AuditedReque
   return {
     ...other,
     ...one,
-    nonces: texts(...one.nonces, ...other.nonces),
-    accessors: texts(...one.accessors, ...other.accessors),
+    nonces: collectUniqueStrings(...one.nonces, ...other.nonces),
+    accessors: collectUniqueStrings(...one.accessors, ...other.accessors),
     opaque: one.opaque || other.opaque,
     answered: one.answered || other.answered,
     refused: one.refused || other.refused,

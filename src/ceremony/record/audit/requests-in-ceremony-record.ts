@@ -69,7 +69,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
     if (line.event !== 'audit.hashes' || line.of === 'reply' || text === undefined) continue;
     texts.set(text, [...(texts.get(text) ?? [text]), ...Object.values(line.hashes)]);
   }
-  const replies = replyHashes(lines);
+  const replies = collectResponseHmacs(lines);
   for (const [nonce, hashes] of replies) texts.set(nonce, [...(texts.get(nonce) ?? [nonce]), ...hashes]);
   return {
     ...(first?.event === 'ceremony.opened' ? { id: first.id, kind: first.kind } : { id: '', kind: '' }),
@@ -107,7 +107,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
 }
 
 /** Returns the HMACs of each operation's start on Vault 2, keyed by its nonce and by its verification nonces. */
-function replyHashes(lines: readonly RecordLine[]): ReadonlyMap<string, readonly string[]> {
+function collectResponseHmacs(lines: readonly RecordLine[]): ReadonlyMap<string, readonly string[]> {
   const byNonce = new Map<string, readonly string[]>();
   let latest: readonly string[] | undefined;
   for (const line of lines) {
@@ -163,7 +163,7 @@ function extractRequest(line: RecordLine): Omit<RecordedRequest, 'seq' | 'after'
   }
 }
 
-const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
+const AUDIT_OPERATIONS_BY_METHOD: Readonly<Record<string, readonly string[]>> = {
   POST: ['update', 'create'],
   PUT: ['update', 'create'],
   PATCH: ['patch'],
@@ -178,7 +178,7 @@ export function matchesAuditedRequest(recorded: RecordedRequest, logged: Audited
   const [method = '', path = ''] = recorded.request.split(' ');
   const paths = [logged.path, `${logged.namespace}/${logged.path}`];
   const { accessor, nonce, after, at } = recorded;
-  if (logged.refused || OPERATIONS[method]?.includes(logged.operation) !== true) return false;
+  if (logged.refused || AUDIT_OPERATIONS_BY_METHOD[method]?.includes(logged.operation) !== true) return false;
   if (accessor === undefined ? !paths.includes(path) : !logged.path.startsWith(path)) return false;
   return nonce !== undefined || accessor !== undefined || isWithinTimeWindow(logged, after, at);
 }

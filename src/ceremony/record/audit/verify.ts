@@ -40,7 +40,7 @@ export interface AuditVerificationResult {
  * @throws QuorateError as `readAuditLogs`, and any error from `ask` and `others`.
  */
 export async function verifyAgainstAuditLogs(options: AuditVerificationOptions): Promise<AuditVerificationResult> {
-  const [known, asked] = await askForMissing(summariseRecordForAudit(options.lines), options.ask);
+  const [known, asked] = await fetchMissingHmacs(summariseRecordForAudit(options.lines), options.ask);
   const isNamed = createRequestFilter(known);
   // Keep key operations from any time. Other requests in the record may be routine, so keep them only during the
   // ceremony.
@@ -67,16 +67,16 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
   const audit = { logs, ...correlateWithAuditLogs(known, calls, others) };
   const alone = others.length === 0;
   const findings = [
-    ...logs.flatMap(logFindings),
-    ...spanFindings(known, logs),
-    ...callFindings(
+    ...logs.flatMap(checkLogReadable),
+    ...checkLogCoverage(known, logs),
+    ...checkRequestsLogged(
       known,
       audit,
       asked,
       calls.some((call) => call.opaque && isWithinTimeWindow(call, known.from, known.to)),
     ),
-    ...ownedFindings(audit.others),
-    ...audit.others.flatMap((one) => (one.ceremony === undefined ? [otherFinding(one, alone)] : [])),
+    ...noteConcurrentCeremonies(audit.others),
+    ...audit.others.flatMap((one) => (one.ceremony === undefined ? [describeUnrecordedOperation(one, alone)] : [])),
   ];
   return { audit, findings: findings.map(([severity, text]) => createRecordFinding('audit-log', severity, text)) };
 }
@@ -84,7 +84,7 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
 type AuditFinding = readonly [severity: RecordVerificationFinding['severity'], text: string];
 
 /** Adds HMACs from a server for the values that have none in the record. */
-async function askForMissing(
+async function fetchMissingHmacs(
   ceremony: RecordedCeremony,
   ask: AuditVerificationOptions['ask'],
 ): Promise<readonly [RecordedCeremony, missing: AuditHashes['missing']]> {
@@ -108,10 +108,10 @@ function createRequestFilter({ calls, texts }: RecordedCeremony): (call: Audited
     paths.some((one) => path.includes(one)) || [...nonces, ...accessors].some((text) => known.has(text));
 }
 
-const clock = (at: number | string): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
-const between = (from: number, to: number): string => `${clock(from).replace(' UTC', '')} to ${clock(to)}`;
+const formatUtcTime = (at: number | string): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
+const formatTimeRange = (from: number, to: number): string => `${formatUtcTime(from).replace(' UTC', '')} to ${formatUtcTime(to)}`;
 
-function logFindings({ file, from, unread, cut }: AuditLogCoverage): AuditFinding[] {
+function checkLogReadable({ file, from, unread, cut }: AuditLogCoverage): AuditFinding[] {
   return [
     ...(from === undefined ? [['unchecked', `${file} contains no audit log entries`] as const] : []),
     ...(unread === 0
@@ -124,7 +124,7 @@ function logFindings({ file, from, unread, cut }: AuditLogCoverage): AuditFindin
 /** Ceremonies that start with sealed or uninitialised servers, which log nothing. */
 const KINDS_STARTING_UNAUDITED = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
-function spanFindings(
+function checkLogCoverage(
   { kind, from, to, peers, calls }: RecordedCeremony,
   logs: readonly AuditLogCoverage[],
 ): AuditFinding[] {
@@ -137,19 +137,19 @@ function spanFindings(
   const last = calls.at(-1)?.at ?? from;
   const said: AuditFinding[] = [];
   if (begin > first + CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs begin at ${clock(begin)}, but the ceremony began at ${clock(from)}`]);
+    said.push(['unchecked', `the logs begin at ${formatUtcTime(begin)}, but the ceremony began at ${formatUtcTime(from)}`]);
   }
   if (end < last - CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs end at ${clock(end)}, but the ceremony ended at ${clock(to)}`]);
+    said.push(['unchecked', `the logs end at ${formatUtcTime(end)}, but the ceremony ended at ${formatUtcTime(to)}`]);
   }
   let reached = begin;
   for (const [start = 0, stop = 0] of spans) {
     if (start > reached + CLOCK_TOLERANCE_MS && start > first && reached < last) {
-      said.push(['unchecked', `no log covers ${between(reached, start)}: check for a missing file`]);
+      said.push(['unchecked', `no log covers ${formatTimeRange(reached, start)}: check for a missing file`]);
     }
     reached = Math.max(reached, stop);
   }
-  if (said.length === 0) said.push(['ok', `the logs cover the ceremony: ${between(begin, end)}`]);
+  if (said.length === 0) said.push(['ok', `the logs cover the ceremony: ${formatTimeRange(begin, end)}`]);
   if (logs.length < peers.size) {
     const [servers, files] = [formatCount(peers.size, 'server', 'servers'), formatCount(logs.length, 'log', 'logs')];
     said.push([
@@ -160,7 +160,7 @@ function spanFindings(
   return said;
 }
 
-function callFindings(
+function checkRequestsLogged(
   { calls: recorded }: RecordedCeremony,
   { calls }: AuditCorrelation,
   asked: AuditHashes['missing'],
@@ -207,19 +207,19 @@ function callFindings(
 }
 
 /** Notes the concurrent ceremonies that explain other log entries. Their records are not verified here. */
-function ownedFindings(others: readonly KeyOperationOutsideCeremony[]): AuditFinding[] {
+function noteConcurrentCeremonies(others: readonly KeyOperationOutsideCeremony[]): AuditFinding[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
   return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
-function otherFinding(one: KeyOperationOutsideCeremony, alone: boolean): AuditFinding {
-  const who = one.who === undefined ? '' : ` by ${printable(one.who)}`;
-  const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
+function describeUnrecordedOperation(one: KeyOperationOutsideCeremony, alone: boolean): AuditFinding {
+  const who = one.who === undefined ? '' : ` by ${sanitiseClientText(one.who)}`;
+  const address = one.address === undefined ? '' : ` from ${sanitiseClientText(one.address)}`;
   const result = one.completed === true ? 'completed' : 'not completed';
   const how = one.completed === undefined ? 'result not logged' : result;
-  const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
+  const what = `${one.kind}, ${formatUtcTime(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
   if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
   // Without other records to compare with, an unknown operation outside the ceremony is only a note.
   return [
@@ -229,6 +229,6 @@ function otherFinding(one: KeyOperationOutsideCeremony, alone: boolean): AuditFi
 }
 
 /** Sanitises and truncates a client-controlled string. */
-function printable(text: string): string {
+function sanitiseClientText(text: string): string {
   return text.replaceAll(/\p{Cc}|\p{Cf}/gu, '?').slice(0, 100);
 }

@@ -7,7 +7,7 @@ import { hashCeremonyInvitation, hashCeremonyScriptInInvitation } from '../invit
 import type { CustodianReceiptBody } from '../custodian-receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
 import type { ShareSubmissionResponses } from './submit-share.ts';
-import type { InvitationWithCustodianClusterConfig } from './verify-cluster.ts';
+import type { InvitationContext } from './verify-cluster.ts';
 import { sha256 } from '../../record/line-format.ts';
 
 /**
@@ -15,7 +15,7 @@ import { sha256 } from '../../record/line-format.ts';
  * @throws QuorateError `share-owner` if there is none.
  */
 export function findOwnEncryptedShare(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
 ): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
   const { task } = joining.invitation;
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
@@ -31,7 +31,7 @@ export function findOwnEncryptedShare(
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
 export function validateInvitationRoster(
-  { invitation, custodian }: InvitationWithCustodianClusterConfig,
+  { invitation, custodian }: InvitationContext,
   own: Roster | undefined,
 ): Roster {
   const { roster } = invitation;
@@ -40,7 +40,7 @@ export function validateInvitationRoster(
       'roster-invalid',
       'the ceremony invitation has no custodian roster (list of share fingerprints) to check shares against',
     );
-  if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
+  if (own?.generation === roster.generation && own.cluster === roster.cluster && !haveIdenticalShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
       "your custodian roster differs from the administrator's, although both are for the same generation of shares",
@@ -60,7 +60,7 @@ export function validateInvitationRoster(
   return roster;
 }
 
-function sameShares(one: Roster, other: Roster): boolean {
+function haveIdenticalShares(one: Roster, other: Roster): boolean {
   const core = ({ shares, threshold, seal }: Roster): string =>
     JSON.stringify([threshold, seal, shares.map(({ holder, x, fingerprint }) => [holder, x, fingerprint.sha256])]);
   return core(parseRoster(renderRoster(one), 'yours')) === core(parseRoster(renderRoster(other), 'theirs'));
@@ -71,7 +71,7 @@ function sameShares(one: Roster, other: Roster): boolean {
  * @throws QuorateError as `validateShareAgainstRoster`, before anything is sent.
  */
 export function validateOwnShare(
-  { custodian }: InvitationWithCustodianClusterConfig,
+  { custodian }: InvitationContext,
   share: Share,
   roster: Roster,
   others: readonly Roster[],
@@ -84,7 +84,7 @@ export function validateOwnShare(
 
 /** Builds the receipt body for a share that was submitted or checked locally. */
 export function buildShareSubmissionReceipt(
-  joining: Pick<InvitationWithCustodianClusterConfig, 'invitation' | 'custodian'>,
+  joining: Pick<InvitationContext, 'invitation' | 'custodian'>,
   x: string,
   fingerprint: string,
   answers: ShareSubmissionResponses,
@@ -110,7 +110,7 @@ export function buildShareSubmissionReceipt(
 
 /** Builds the receipt body for an issued share that the custodian has decrypted. */
 export function buildShareDecryptionReceipt(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   share: Share,
   message: Uint8Array,
   answers: ShareSubmissionResponses,

@@ -49,7 +49,7 @@ export function describeWhyShareIsRequested({ task, step, namespace }: CeremonyI
  * A rotation ends with two consecutive tests: the new shares work, and the old ones do not. One prompt covers both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
-export function findOldShareFingerprintToTest(
+export function findRetiringShareFingerprint(
   invitation: CeremonyInvitation,
   { kind, script }: LoadedCeremonyScript,
   ownRoster: Roster | undefined,

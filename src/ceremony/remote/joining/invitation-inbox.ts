@@ -1,5 +1,5 @@
 import { isQuorateError } from '../../../core/errors.ts';
-import { type CeremonyInvitation, parseCeremonyInvitation, hashFieldsSharedAcrossInvitations } from '../invitation.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation, computeSessionDigest } from '../invitation.ts';
 import type { CeremonySessionSignature } from '../session-signing-key.ts';
 import {
   isCeremonyEndMessage,
@@ -42,14 +42,14 @@ export class CeremonyInvitationInbox {
   }
 
   addInvitation(invitation: SignedCeremonyInvitation): void {
-    const digest = hashFieldsSharedAcrossInvitations(invitation);
+    const digest = computeSessionDigest(invitation);
     const known = this.#invitations.get(digest)?.session.sequence ?? 0;
     if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
   }
 
   /** Returns the latest invitation of the same session. */
   latest(invitation: SignedCeremonyInvitation): SignedCeremonyInvitation {
-    return this.#invitations.get(hashFieldsSharedAcrossInvitations(invitation)) ?? invitation;
+    return this.#invitations.get(computeSessionDigest(invitation)) ?? invitation;
   }
 
   status({ session }: SignedCeremonyInvitation): CeremonyStatusMessage | undefined {

@@ -22,7 +22,7 @@ type JournalState =
   | { readonly kind: 'answered'; readonly body: CustodianReceiptBody }
   | { readonly kind: 'done'; readonly line: string; readonly body: CustodianReceiptBody };
 
-export interface CustodianReceiptJournal {
+export interface ShareSubmissionJournal {
   /** The path of the receipt, which may not exist yet. */
   readonly file: string;
   /**
@@ -55,10 +55,10 @@ export function buildCustodianReceiptFileName(
   return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignatureFileBaseName(custodian)}.receipt`;
 }
 
-export function createCustodianReceiptJournal(
+export function createShareSubmissionJournal(
   file: string,
   { ceremony, task, round }: CeremonyInvitation,
-): CustodianReceiptJournal {
+): ShareSubmissionJournal {
   const subject = formatReceiptSubject({ ceremony, give: task.give, nonce: task.nonce, round });
   const pending = `${file}.pending`;
   return {

@@ -13,7 +13,7 @@ import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
 import { createActiveNodeClientForNamespace } from '../../unseal/select-peers.ts';
 import type { CustodianReceiptBody, PeerResponseToSubmittedShare } from '../custodian-receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
 
 /** The reason in a receipt for a peer that needs no share. */
 const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
@@ -33,7 +33,7 @@ interface OperationGone {
  * response arrived, in which case `resumeShareSubmission` can determine the outcome.
  */
 export async function submitCustodianShare(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const outcome = await submitShareOnce(joining, share);
@@ -42,7 +42,7 @@ export async function submitCustodianShare(
 }
 
 async function submitShareOnce(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses | OperationGone> {
   const { task } = joining.invitation;
@@ -106,7 +106,7 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
  * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while there is no active node.
  */
 export async function resumeShareSubmission(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const { task } = joining.invitation;
@@ -135,7 +135,7 @@ export async function resumeShareSubmission(
 }
 
 async function submitToSealedPeers(
-  { cluster, signal }: InvitationWithCustodianClusterConfig,
+  { cluster, signal }: InvitationContext,
   task: Extract<CustodianTask, { give: 'unseal' }>,
   share: Share,
 ): Promise<ShareSubmissionResponses> {

@@ -14,19 +14,19 @@ import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../cust
 
 /** The prefix of a ticket file, which holds the wrapping token and, once unwrapped, the token itself. Mode 0600. */
 
-const KIND = 'quorate-ticket';
+const MESSAGE_KIND = 'quorate-ticket';
 
-const wrapped = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapped: v.string(), path: v.string() });
-const opened = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
+const wrappedTicketSchema = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapped: v.string(), path: v.string() });
+const unwrappedTicketSchema = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
 
 /** Encodes a wrapped ticket as the single line of its file. */
 export function renderWrappedCustodianToken(ticket: WrappedCustodianToken): string {
-  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
+  return `${encodePasteableMessage(MESSAGE_KIND, JSON.stringify(ticket))}\n`;
 }
 
 /** Encodes an unwrapped ticket as one line. */
-export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof opened>): string {
-  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
+export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof unwrappedTicketSchema>): string {
+  return `${encodePasteableMessage(MESSAGE_KIND, JSON.stringify(ticket))}\n`;
 }
 
 /**
@@ -35,9 +35,9 @@ export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof opene
  * @throws QuorateError `invitation-invalid`.
  */
 export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string, custodian: string): Secret {
-  const found = parseJsonOrUndefined(decodePasteableMessage(KIND, plaintext.exposeText()));
+  const found = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, plaintext.exposeText()));
   plaintext.wipe();
-  if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
+  if (v.is(unwrappedTicketSchema, found) && found.ceremony === ceremony && found.holder === custodian) {
     return Secret.fromText(found.token);
   }
   throw new QuorateError(
@@ -63,11 +63,11 @@ export async function unwrapCustodianTokenFile(
   const text = await readSecretFile(file);
   let found: unknown;
   try {
-    found = parseJsonOrUndefined(decodePasteableMessage(KIND, text.exposeText()));
+    found = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, text.exposeText()));
   } finally {
     text.wipe();
   }
-  if (!v.is(wrapped, found) && !v.is(opened, found)) {
+  if (!v.is(wrappedTicketSchema, found) && !v.is(unwrappedTicketSchema, found)) {
     throw new QuorateError('file-invalid', `${file} is not a ticket (wrapped Vault token) file`, {
       hint: 'Ask the administrator for a file from quorate custodian ticket.',
     });

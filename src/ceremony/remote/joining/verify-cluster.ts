@@ -8,7 +8,7 @@ import type { CeremonyInvitation } from '../invitation.ts';
  * A received invitation, with the cluster as the custodian's own quorate.yaml describes it. Shares are sent only to
  * that cluster.
  */
-export interface InvitationWithCustodianClusterConfig extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
+export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
   readonly invitation: CeremonyInvitation;
   /** The invitation's script, validated like any other. */
   readonly loaded: LoadedCeremonyScript;
@@ -45,7 +45,7 @@ export async function verifyClusterMatchesInvitation({
   cluster,
   signal,
   loaded,
-}: InvitationWithCustodianClusterConfig): Promise<readonly PeerStatus[]> {
+}: InvitationContext): Promise<readonly PeerStatus[]> {
   const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (meant !== cluster.name) {
     throw new QuorateError('cluster-mismatch', `the ceremony script is for ${meant}, not for ${cluster.name}`);

@@ -8,7 +8,7 @@ import { RotationOperation } from '../../rotation/rotation-api.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { describePeerState, type PeerStatus } from '../../cluster/peer-status.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
 
 /**
  * Compares the operation in progress on the servers with the script in the invitation.
@@ -16,7 +16,7 @@ import { type InvitationWithCustodianClusterConfig, StaleInvitationError } from 
  * @throws QuorateError `not-ready` if there is no such operation; `invitation-invalid` if it differs from the script.
  */
 export async function verifyKeyOperationMatchesScript(
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   surveys: readonly PeerStatus[],
 ): Promise<readonly string[]> {
   const { task } = joining.invitation;
@@ -41,7 +41,7 @@ export async function verifyKeyOperationMatchesScript(
 }
 
 async function checkRotation(
-  { loaded }: InvitationWithCustodianClusterConfig,
+  { loaded }: InvitationContext,
   task: Extract<CustodianTask, { give: 'rotation' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {
@@ -77,7 +77,7 @@ async function checkRotation(
 }
 
 async function checkVerification(
-  { loaded }: InvitationWithCustodianClusterConfig,
+  { loaded }: InvitationContext,
   task: Extract<CustodianTask, { give: 'verification' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {

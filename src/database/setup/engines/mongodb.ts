@@ -3,8 +3,8 @@ import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/driv
 import { readMongodbPrivileges, listMongodbSuperusers } from '../../mongodb-accounts.ts';
 import {
   formatHostAndPort,
-  buildLongDatabaseUsernameTemplate,
-  ONLY_SUPERUSER_MESSAGE,
+  buildDefaultUsernameTemplate,
+  SOLE_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
@@ -16,7 +16,7 @@ export const mongodbSetupEngine: DatabaseSetupEngine = {
   protocol: 'mongodb',
   statementsOf,
   connectionData,
-  usernameTemplate: buildLongDatabaseUsernameTemplate,
+  usernameTemplate: buildDefaultUsernameTemplate,
   accountSql,
   checkAccount,
 };
@@ -96,6 +96,6 @@ async function checkAccount(session: DatabaseSession, { connection }: DatabaseSe
     throw unsuitableDatabaseAccountError(admin, `may not grant roles on ${database} (grantRole)`);
   if (!may('grantRole', 'admin')) return [];
   if (may('viewUser', 'admin') && (await listMongodbSuperusers(session)).every((name) => name === admin))
-    throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
   return [superuserWarning(admin)];
 }

@@ -8,7 +8,7 @@ import { MYSQL_DEFINER_OBJECT_TABLES, CURRENT_GRANTEE_SQL, readMysqlGrants } fro
 import {
   formatHostAndPort,
   quoteSqlLiteral,
-  ONLY_SUPERUSER_MESSAGE,
+  SOLE_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
@@ -45,11 +45,11 @@ function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: Databa
   return {
     creation_statements: [
       `CREATE USER ${user} IDENTIFIED BY '{{password}}'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
-      `GRANT ${rights} ON ${onlyDatabase(database)}.* TO ${user};`,
+      `GRANT ${rights} ON ${quoteGrantDatabase(database)}.* TO ${user};`,
     ],
     revocation_statements: [
       `ALTER USER IF EXISTS ${user} ACCOUNT LOCK;`,
-      ...(engine === 'mariadb' ? [`KILL HARD CONNECTION USER ${user};`] : END_SESSIONS),
+      ...(engine === 'mariadb' ? [`KILL HARD CONNECTION USER ${user};`] : KILL_SESSIONS_SQL),
       ...dropUnlessDefiner(database, engine),
     ],
   };
@@ -61,7 +61,7 @@ function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: Databa
  * kill sessions, and drop the user anyway. `@kill` holds the statement that kills the next session, or a no-op.
  */
 const MAX_KILLS_PER_ATTEMPT = 16;
-const END_SESSIONS: readonly string[] = [
+const KILL_SESSIONS_SQL: readonly string[] = [
   `SET @ends = EXISTS (SELECT 1 FROM information_schema.user_privileges
     WHERE privilege_type IN ('CONNECTION_ADMIN', 'SUPER') AND grantee = ${CURRENT_GRANTEE_SQL});`,
   `PREPARE next FROM 'SELECT IFNULL(CONCAT(''KILL '', MIN(id)), ''DO 0'') INTO @kill FROM information_schema.processlist
@@ -92,7 +92,7 @@ function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['en
 }
 
 /** Quotes a database name for a GRANT, and escapes the wildcards `_` and `%` so that it matches no other database. */
-function onlyDatabase(name: string): string {
+function quoteGrantDatabase(name: string): string {
   return createIdentifierQuoter('mysql')(name.replaceAll(/[_%]/g, '\\$&'));
 }
 
@@ -128,7 +128,7 @@ function accountSql({ connection, roles }: DatabaseSetup): string {
     `CREATE USER '${admin}'@'%' IDENTIFIED BY '...'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
     `GRANT CREATE USER, PROCESS${engine === 'mariadb' ? ', CONNECTION ADMIN' : ''} ON *.* TO '${admin}'@'%';`,
     ...(engine === 'mariadb' ? [] : [`GRANT CONNECTION_ADMIN ON *.* TO '${admin}'@'%';`]),
-    `GRANT ${rights.join(', ')} ON ${onlyDatabase(database)}.* TO '${admin}'@'%' WITH GRANT OPTION;`,
+    `GRANT ${rights.join(', ')} ON ${quoteGrantDatabase(database)}.* TO '${admin}'@'%' WITH GRANT OPTION;`,
   ];
   return `${lines.join('\n')}\n`;
 }
@@ -137,16 +137,16 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
   const { admin, engine } = connection;
   const { name, own, supers } = await readMysqlGrants(database);
   if (own.has('SUPER') && own.has('CREATE USER')) {
-    if ([...supers].every((one) => one === name)) throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    if ([...supers].every((one) => one === name)) throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
   if (!own.has('CREATE USER')) throw unsuitableDatabaseAccountError(admin, 'may not create users (CREATE USER)');
   if (engine === 'mariadb' && !own.has('CONNECTION ADMIN'))
     throw unsuitableDatabaseAccountError(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
-  if (engine === 'mysql' && !own.has('CONNECTION_ADMIN')) return [SESSIONS_STAY];
+  if (engine === 'mysql' && !own.has('CONNECTION_ADMIN')) return [OPEN_SESSIONS_WARNING];
   return [];
 }
 
 /** Applies to accounts created with the SQL from earlier quorate versions. */
-const SESSIONS_STAY =
+const OPEN_SESSIONS_WARNING =
   'Sessions stay open after their user is revoked: the account needs CONNECTION_ADMIN to terminate them. See --account-sql.';

@@ -8,8 +8,8 @@ import { percentEncode } from '../../output/credential-fields.ts';
 import {
   formatHostAndPort,
   quoteSqlLiteral,
-  buildLongDatabaseUsernameTemplate,
-  ONLY_SUPERUSER_MESSAGE,
+  buildDefaultUsernameTemplate,
+  SOLE_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
@@ -23,13 +23,13 @@ export const postgresqlSetupEngine: DatabaseSetupEngine = {
   protocol: 'postgresql',
   statementsOf,
   connectionData,
-  usernameTemplate: buildLongDatabaseUsernameTemplate,
+  usernameTemplate: buildDefaultUsernameTemplate,
   accountSql,
   checkAccount,
 };
 
 /** Returns the group that a role inherits its privileges from. By default it is named after the database. */
-function groupOf(role: DatabaseSetupRole, { database }: DatabaseSetupConnection): string {
+function getRoleGroup(role: DatabaseSetupRole, { database }: DatabaseSetupConnection): string {
   const suffix = { 'read-only': 'read', 'read-write': 'write', 'migration': 'owner' }[role.template];
   return role.group ?? `${database}_${suffix}`;
 }
@@ -41,7 +41,7 @@ function groupOf(role: DatabaseSetupRole, { database }: DatabaseSetupConnection)
  * revocation, which requires membership in both roles.
  */
 function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnection): RoleSqlStatements {
-  const group = groupOf(role, connection);
+  const group = getRoleGroup(role, connection);
   const creation = [
     `CREATE ROLE "{{name}}" WITH LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}' IN ROLE ${quote(group)};`,
     'GRANT "{{name}}" TO CURRENT_USER;',
@@ -49,7 +49,7 @@ function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnecti
   ];
   return {
     creation_statements: creation,
-    revocation_statements: revocation(role.template === 'migration' ? group : connection.admin),
+    revocation_statements: buildRevocationStatements(role.template === 'migration' ? group : connection.admin),
   };
 }
 
@@ -65,7 +65,7 @@ function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnecti
  * membership also covers the group's processes if the group can log in. The plugins split a statement without END at
  * its semicolons (OpenBao 2.7.2, Vault 1.14.0).
  */
-function revocation(heir: string): readonly string[] {
+function buildRevocationStatements(heir: string): readonly string[] {
   return [
     `DO $quorate$ BEGIN
   IF EXISTS (SELECT FROM pg_roles WHERE rolname = '{{name}}') THEN
@@ -128,8 +128,8 @@ function connectionData(
 
 function accountSql({ connection, roles }: DatabaseSetup): string {
   const { admin, database } = connection;
-  const owners = ownersOf(roles, connection);
-  const groups = [...new Set(roles.map((role) => groupOf(role, connection)))];
+  const owners = listOwnerGroups(roles, connection);
+  const groups = [...new Set(roles.map((role) => getRoleGroup(role, connection)))];
   const lines = [
     `-- Run in psql as a superuser, in the database ${database}. Omit CREATE ROLE for groups that already exist.`,
     ...groups.map((group) => `CREATE ROLE ${quote(group)} NOLOGIN;`),
@@ -139,7 +139,7 @@ function accountSql({ connection, roles }: DatabaseSetup): string {
     `-- Asks for the account's password: enter the long random one from ${connection['admin-password-file']}.`,
     `\\password ${admin}`,
     '-- Grant the groups the privileges that your application needs. For example, for the schema public:',
-    ...roles.flatMap((role) => exampleGrants(role, { group: groupOf(role, connection), database, owners })),
+    ...roles.flatMap((role) => exampleGrants(role, { group: getRoleGroup(role, connection), database, owners })),
     ...owners.flatMap((owner) => [
       `-- If migrations create schemas or extensions: GRANT CREATE ON DATABASE ${quote(database)} TO ${quote(owner)};`,
       `-- If they alter existing tables, which only an owner may do: GRANT "OWNER" TO ${quote(owner)}; replace OWNER with the`,
@@ -151,11 +151,11 @@ function accountSql({ connection, roles }: DatabaseSetup): string {
 }
 
 /** Returns the groups that own the objects created by migrations. */
-const ownersOf = (roles: readonly DatabaseSetupRole[], connection: DatabaseSetupConnection): readonly string[] => [
-  ...new Set(roles.filter(({ template }) => template === 'migration').map((role) => groupOf(role, connection))),
+const listOwnerGroups = (roles: readonly DatabaseSetupRole[], connection: DatabaseSetupConnection): readonly string[] => [
+  ...new Set(roles.filter(({ template }) => template === 'migration').map((role) => getRoleGroup(role, connection))),
 ];
 
-interface Granting {
+interface GrantTarget {
   readonly group: string;
   readonly database: string;
   readonly owners: readonly string[];
@@ -165,7 +165,7 @@ interface Granting {
  * Returns example grants. A grant on all tables covers only existing ones: future tables get their creator's default
  * privileges.
  */
-function exampleGrants({ template }: DatabaseSetupRole, { group, database, owners }: Granting): string[] {
+function exampleGrants({ template }: DatabaseSetupRole, { group, database, owners }: GrantTarget): string[] {
   const connect = `-- GRANT CONNECT ON DATABASE ${quote(database)} TO ${quote(group)}; GRANT USAGE ON SCHEMA public TO ${quote(group)};`;
   if (template === 'migration') return [`${connect} GRANT CREATE ON SCHEMA public TO ${quote(group)};`];
   const rights = template === 'read-only' ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE';
@@ -199,13 +199,13 @@ async function checkAccount(
      FROM pg_roles WHERE rolname = current_user`,
   );
   if (own?.['rolsuper'] === true) {
-    if (own['others'] === 0) throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    if (own['others'] === 0) throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
   if (own?.['rolcreaterole'] !== true) throw unsuitableDatabaseAccountError(admin, 'may not create roles (CREATEROLE)');
   if (own['signals'] !== true)
     throw unsuitableDatabaseAccountError(admin, "may not terminate other users' sessions (pg_signal_backend)");
-  for (const group of new Set(roles.map((role) => groupOf(role, connection)))) {
+  for (const group of new Set(roles.map((role) => getRoleGroup(role, connection)))) {
     const [there] = await database.query(
       `SELECT pg_has_role(oid, 'MEMBER') AS member,
          EXISTS (SELECT FROM pg_auth_members m JOIN pg_roles me ON me.oid = m.member
@@ -229,12 +229,12 @@ async function checkAccount(
     }
   }
   const warnings: string[] = [];
-  for (const owner of ownersOf(roles, connection)) warnings.push(...(await othersTables(database, owner)));
+  for (const owner of listOwnerGroups(roles, connection)) warnings.push(...(await checkTableOwnership(database, owner)));
   return warnings;
 }
 
 /** Warns about tables that `owner` cannot alter. Only a table's owner, or a member of that role, may alter it. */
-async function othersTables(database: DatabaseSession, owner: string): Promise<readonly string[]> {
+async function checkTableOwnership(database: DatabaseSession, owner: string): Promise<readonly string[]> {
   const rows = await database.query(
     `SELECT c.oid::regclass::text AS name FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
      WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'

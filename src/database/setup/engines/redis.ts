@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/driver-interface.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import {
-  ONLY_SUPERUSER_MESSAGE,
+  SOLE_SUPERUSER_MESSAGE,
   type DatabaseSetupEngine,
   type RoleSqlStatements,
   superuserWarning,
@@ -25,8 +25,8 @@ export const redisSetupEngine: DatabaseSetupEngine = {
  * `CLIENT TRACKING` reports each changed key (observed on Redis 7.0 and Valkey 9.1). Names may be secrets, such as
  * session IDs. A user limited to some keys therefore gets only the single-key commands of @keyspace.
  */
-const WITHOUT_NAMES = ['-@keyspace', '+exists', '+type', '+ttl', '+pttl', '-client|tracking'];
-const ABOUT_ONE_KEY = [
+const HIDE_KEY_NAMES_RULES = ['-@keyspace', '+exists', '+type', '+ttl', '+pttl', '-client|tracking'];
+const SINGLE_KEY_WRITE_RULES = [
   '+del',
   '+unlink',
   '+expire',
@@ -38,7 +38,7 @@ const ABOUT_ONE_KEY = [
   '+renamenx',
 ];
 /** Scripts run with their user's permissions. The other @scripting commands would affect other users' scripts. */
-const SCRIPTS = [
+const SCRIPTING_RULES = [
   '-@scripting',
   '+eval',
   '+eval_ro',
@@ -64,9 +64,9 @@ function statementsOf({ template, keys = [], channels = [] }: DatabaseSetupRole)
     ...['+@read', ...(writes ? ['+@write'] : []), '+@connection', '+@transaction', '+time'],
     ...(channels.length === 0 ? [] : ['+subscribe', '+psubscribe', '+unsubscribe', '+punsubscribe']),
     ...(channels.length === 0 || !writes ? [] : ['+publish']),
-    ...(keys.includes('*') ? [] : WITHOUT_NAMES),
-    ...(keys.includes('*') || !writes ? [] : ABOUT_ONE_KEY),
-    ...(writes ? SCRIPTS : []),
+    ...(keys.includes('*') ? [] : HIDE_KEY_NAMES_RULES),
+    ...(keys.includes('*') || !writes ? [] : SINGLE_KEY_WRITE_RULES),
+    ...(writes ? SCRIPTING_RULES : []),
     ...['-@admin', '-@dangerous'],
     // Queue libraries read the version at startup. INFO shows the server's status, but none of its data.
     ...(writes ? ['+info'] : []),
@@ -89,14 +89,14 @@ function connectionData(
 }
 
 /** The account's permissions. The plugins use PING to check that their connection is open. */
-const RIGHTS = ['+acl|setuser', '+acl|deluser', '+acl|getuser', '+ping'];
+const ACCOUNT_RULES = ['+acl|setuser', '+acl|deluser', '+acl|getuser', '+ping'];
 
 function accountSql({ connection }: DatabaseSetup): string {
   const { admin, engine } = connection;
   const lines = [
     `# Run both commands in ${engine}-cli as an administrator. Replace the dots with the long random password`,
     `# from ${connection['admin-password-file']}. This account can grant any permission to any user.`,
-    `ACL SETUSER ${admin} reset on >... ${RIGHTS.join(' ')}`,
+    `ACL SETUSER ${admin} reset on >... ${ACCOUNT_RULES.join(' ')}`,
     '# Saves the account across restarts; use CONFIG REWRITE if the database has no aclfile. Do not repeat this later:',
     '# it would also save dynamic users, and a restart would restore them after their revocation.',
     'ACL SAVE',
@@ -122,17 +122,17 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
     throw unsuitableDatabaseAccountError(admin, 'may not remove users (+acl|deluser)');
   if (!(await may('ACL GETUSER', admin)))
     throw unsuitableDatabaseAccountError(admin, 'may not read users (+acl|getuser)');
-  const warnings = (await letsAnybodyIn(database)) ? [NO_PASSWORD_WARNING] : [];
+  const warnings = (await allowsPasswordlessLogin(database)) ? [NO_PASSWORD_WARNING] : [];
   if (!(await may('ACL LIST'))) return warnings;
   if (!(await hasOtherAdministrator(database, admin)))
-    throw unsuitableDatabaseAccountError(admin, ONLY_SUPERUSER_MESSAGE);
+    throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
   return [...warnings, superuserWarning(admin)];
 }
 
 const NO_PASSWORD_WARNING =
   'This database lets the user "default" log in without a password, so credentials protect nothing. Have an administrator run ACL SETUSER default off.';
 
-async function letsAnybodyIn(database: DatabaseSession): Promise<boolean> {
+async function allowsPasswordlessLogin(database: DatabaseSession): Promise<boolean> {
   const [row] = await database.query('ACL GETUSER', ['default']);
   const reply = row?.['reply'];
   const flags: unknown = Array.isArray(reply) ? reply[reply.indexOf('flags') + 1] : undefined;

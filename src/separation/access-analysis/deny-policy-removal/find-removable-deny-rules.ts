@@ -25,7 +25,7 @@ interface EditorClass {
   readonly editors: TokenWithEscalationSteps[];
 }
 
-interface Restricted {
+interface RestrictedCredential {
   readonly open: TokenWithEscalationSteps;
   routes?: readonly PolicyAttachmentRoute[];
   /** The number of its links that were breakable when it was last reduced. */
@@ -36,12 +36,12 @@ interface Restricted {
  * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the editors: credentials
  * that can change policies, identities or roles. Either kind can be found first.
  */
-export class RemovableDenyRuleSearch {
+export class DenyRuleBypassSearch {
   readonly #world: ClusterAccessModel;
   readonly #evaluator: PolicyEvaluator;
   readonly #classes = new Map<string, EditorClass>();
   readonly #editorKeys = new Set<string>();
-  readonly #restricted: Restricted[] = [];
+  readonly #restricted: RestrictedCredential[] = [];
   /** The steps that break a link, by the link's id. */
   readonly #trails = new Map<string, readonly PrivilegeEscalationStep[]>();
   /**

@@ -9,19 +9,19 @@ import {
 } from '../cluster-model.ts';
 import {
   type RemovablePolicyAttachment,
-  buildAllEntityPoliciesRemoval,
-  buildEntityPolicyRemoval,
-  buildSubgroupMembershipRemoval,
-  buildGroupPolicyRemoval,
-  buildGroupMembershipRemoval,
-  buildAllRolePoliciesRemoval,
-  buildRoleDefaultPolicyRemoval,
-  buildEntityAliasRemoval,
-  buildRolePolicyRemoval,
-  buildAliasTemplateValuesChange,
-  buildGroupTemplateValuesChange,
-  buildPolicyDeletion,
-  buildDirectoryGroupMembershipRemoval,
+  buildLinkToEntityPolicies,
+  buildLinkToOneEntityPolicy,
+  buildLinkToParentGroup,
+  buildLinkToGroupPolicy,
+  buildLinkToGroup,
+  buildLinkToRolePolicies,
+  buildLinkToDefaultPolicy,
+  buildLinkToEntity,
+  buildLinkToOneRolePolicy,
+  buildLinkToAliasMetadata,
+  buildLinkToGroupMetadata,
+  buildLinkToPolicy,
+  buildLinkToDirectoryGroup,
   type NamespacedGroup,
 } from './policy-removal-requests.ts';
 
@@ -44,7 +44,7 @@ export function listPolicyAttachmentRoutes(
   const { role, entity: known } = credential;
   // A bare token cannot log in again, and the server rejects it once its entity is deleted.
   const login =
-    role === undefined || known === undefined ? [] : [buildEntityAliasRemoval(role, known.namespace, known.entity)];
+    role === undefined || known === undefined ? [] : [buildLinkToEntity(role, known.namespace, known.entity)];
   const memberships = listMemberships(world, credential, login);
   const toPolicy = (
     kind: 'token' | 'identity',
@@ -54,21 +54,21 @@ export function listPolicyAttachmentRoutes(
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
-      links: [buildPolicyDeletion(world, key), ...links],
+      links: [buildLinkToPolicy(world, key), ...links],
     }));
   const identityChains = (key: NamespacedPolicyName): readonly (readonly RemovablePolicyAttachment[])[] => [
     ...(known !== undefined && buildNamespacedPolicyNames(known.namespace, known.entity.policies).includes(key)
       ? [
           [
-            buildEntityPolicyRemoval(known.namespace, known.entity, key),
-            buildAllEntityPoliciesRemoval(known.namespace, known.entity),
+            buildLinkToOneEntityPolicy(known.namespace, known.entity, key),
+            buildLinkToEntityPolicies(known.namespace, known.entity),
             ...login,
           ],
         ]
       : []),
     ...memberships
       .filter(({ placed }) => buildNamespacedPolicyNames(placed.namespace, placed.group.policies).includes(key))
-      .map(({ placed, links }) => [buildGroupPolicyRemoval(placed, key), ...links]),
+      .map(({ placed, links }) => [buildLinkToGroupPolicy(placed, key), ...links]),
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
@@ -83,12 +83,12 @@ export function listPolicyAttachmentRoutes(
     ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: placed.group.id,
-      links: [...links, buildGroupTemplateValuesChange(placed)],
+      links: [...links, buildLinkToGroupMetadata(placed)],
     })),
     ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
-      links: [buildAliasTemplateValuesChange(known.namespace, alias)],
+      links: [buildLinkToAliasMetadata(known.namespace, alias)],
     })),
   ];
 }
@@ -114,14 +114,14 @@ function listMemberships(
       .parentGroups(placed.group.id)
       .filter((parent) => parent !== placed && !below.includes(parent))
       .flatMap((parent) =>
-        climb(parent, [buildSubgroupMembershipRemoval(placed, parent), ...links], [...below, placed]),
+        climb(parent, [buildLinkToParentGroup(placed, parent), ...links], [...below, placed]),
       ),
   ];
   const direct = [
     ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
     ...world.groups.filter((placed) => placed.group.id === group),
   ];
-  return direct.flatMap((placed) => climb(placed, [buildGroupMembershipRemoval(world, placed), ...login], []));
+  return direct.flatMap((placed) => climb(placed, [buildLinkToGroup(world, placed), ...login], []));
 }
 
 function listRoleChains(
@@ -134,15 +134,15 @@ function listRoleChains(
     links: readonly RemovablePolicyAttachment[],
   ): readonly (readonly RemovablePolicyAttachment[])[] =>
     buildNamespacedPolicyNames(source.namespace, source.policies).includes(key)
-      ? [[buildRolePolicyRemoval(source, key), buildAllRolePoliciesRemoval(source), ...links]]
+      ? [[buildLinkToOneRolePolicy(source, key), buildLinkToRolePolicies(source), ...links]]
       : [];
   return [
     ...chainsFrom(role, []),
     ...listDirectoryGroups(world, role).flatMap((group) =>
-      chainsFrom(group, [buildDirectoryGroupMembershipRemoval(role, group)]),
+      chainsFrom(group, [buildLinkToDirectoryGroup(role, group)]),
     ),
     ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
-      ? [[buildRoleDefaultPolicyRemoval(role)]]
+      ? [[buildLinkToDefaultPolicy(role)]]
       : []),
   ];
 }

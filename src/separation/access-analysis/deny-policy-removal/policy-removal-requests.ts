@@ -42,8 +42,8 @@ const UNDELETABLE_POLICIES = new Set(['root', 'default', 'response-wrapping', 'c
 const POLICY_PARAMETERS = ['token_policies', 'policies'];
 const DIRECTORY_AUTH_TYPES = new Set(['ldap', 'radius', 'kerberos']);
 
-const remove = (path: string): PolicyRemovalRequest => ({ path, bits: CAPABILITY_BITS.delete });
-const write = (path: string, ...parameters: string[]): PolicyRemovalRequest => ({
+const deleteRequest = (path: string): PolicyRemovalRequest => ({ path, bits: CAPABILITY_BITS.delete });
+const writeRequest = (path: string, ...parameters: string[]): PolicyRemovalRequest => ({
   path,
   bits: WRITE_BITS,
   ...(parameters.length === 0 ? {} : { parameters }),
@@ -52,7 +52,7 @@ const write = (path: string, ...parameters: string[]): PolicyRemovalRequest => (
 /**
  * Lists the requests that delete or write an entity or a group. The bare path takes the id or name in the request body.
  */
-function editIdentity(
+function listIdentityEdits(
   namespace: string,
   kind: 'entity' | 'group',
   { id, name }: { readonly id: string; readonly name: string },
@@ -63,20 +63,20 @@ function editIdentity(
   const base = `${namespace}identity/${kind}`;
   const paths = [`${base}/id/${id}`, ...listNameCaseVariants(name).map((spelling) => `${base}/name/${spelling}`)];
   return {
-    deletes: paths.map(remove),
-    writes: (...parameters) => [...paths, base].map((path) => write(path, ...parameters)),
+    deletes: paths.map(deleteRequest),
+    writes: (...parameters) => [...paths, base].map((path) => writeRequest(path, ...parameters)),
   };
 }
 
-function editAlias(namespace: string, { id }: Alias, parameters: readonly string[]): readonly PolicyRemovalRequest[] {
+function listAliasEdits(namespace: string, { id }: Alias, parameters: readonly string[]): readonly PolicyRemovalRequest[] {
   return ENTITY_ALIAS_PATHS.map((path) => `${namespace}identity/${path}`).flatMap((base) => [
-    remove(`${base}/id/${id}`),
-    write(`${base}/id/${id}`, ...parameters),
-    write(base, ...parameters),
+    deleteRequest(`${base}/id/${id}`),
+    writeRequest(`${base}/id/${id}`, ...parameters),
+    writeRequest(base, ...parameters),
   ]);
 }
 
-export function buildPolicyDeletion(
+export function buildLinkToPolicy(
   { export: { flavour } }: ClusterAccessModel,
   key: NamespacedPolicyName,
 ): RemovablePolicyAttachment {
@@ -85,25 +85,25 @@ export function buildPolicyDeletion(
     listPolicyCaseVariants(name, flavour).flatMap((spelling) => {
       const path = `${base}/policies/acl/${spelling}`;
       return [
-        ...(UNDELETABLE_POLICIES.has(name) ? [] : [remove(path), remove(`${base}/policy/${spelling}`)]),
+        ...(UNDELETABLE_POLICIES.has(name) ? [] : [deleteRequest(path), deleteRequest(`${base}/policy/${spelling}`)]),
         ...(flavour === 'openbao' ? [{ path, bits: CAPABILITY_BITS.patch, parameters: ['ttl', 'expiration'] }] : []),
       ];
     });
   return { id: `policy ${key}`, effect: `removes policy ${name}`, listRequests };
 }
 
-export function buildGroupPolicyRemoval(
+export function buildLinkToGroupPolicy(
   { group, namespace }: NamespacedGroup,
   key: NamespacedPolicyName,
 ): RemovablePolicyAttachment {
   return {
     id: `group-policy ${group.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from group ${group.name}`,
-    listRequests: () => editIdentity(namespace, 'group', group).writes('policies'),
+    listRequests: () => listIdentityEdits(namespace, 'group', group).writes('policies'),
   };
 }
 
-export function buildSubgroupMembershipRemoval(
+export function buildLinkToParentGroup(
   member: NamespacedGroup,
   { group, namespace }: NamespacedGroup,
 ): RemovablePolicyAttachment {
@@ -111,18 +111,18 @@ export function buildSubgroupMembershipRemoval(
     id: `subgroup ${member.group.id} ${group.id}`,
     effect: `removes group ${member.group.name} from group ${group.name}`,
     listRequests: () => {
-      const parent = editIdentity(namespace, 'group', group);
+      const parent = listIdentityEdits(namespace, 'group', group);
       return [...parent.deletes, ...parent.writes('member_group_ids')];
     },
   };
 }
 
-export function buildGroupMembershipRemoval(
+export function buildLinkToGroup(
   world: ClusterAccessModel,
   { group, namespace }: NamespacedGroup,
 ): RemovablePolicyAttachment {
   const listRequests = (): readonly PolicyRemovalRequest[] => {
-    const edit = editIdentity(namespace, 'group', group);
+    const edit = listIdentityEdits(namespace, 'group', group);
     if (group.type === 'internal') return [...edit.deletes, ...edit.writes('member_entity_ids')];
     // The next login or renewal drops a membership that the auth method no longer reports.
     const alias = `${namespace}identity/group-alias`;
@@ -131,12 +131,12 @@ export function buildGroupMembershipRemoval(
     const roles = world.rolesAt(mount?.accessor ?? '').filter(({ bound }) => bound['groups_claim'] !== undefined);
     return [
       ...edit.deletes,
-      remove(`${alias}/id/{}`),
-      write(`${alias}/id/{}`, ...parameters),
-      write(alias, ...parameters),
-      ...roles.map((role) => write(getRoleApiPath(role), 'groups_claim')),
+      deleteRequest(`${alias}/id/{}`),
+      writeRequest(`${alias}/id/{}`, ...parameters),
+      writeRequest(alias, ...parameters),
+      ...roles.map((role) => writeRequest(getRoleApiPath(role), 'groups_claim')),
       ...(mount !== undefined && DIRECTORY_AUTH_TYPES.has(mount.type)
-        ? [write(`${namespace}auth/${mount.path}config`)]
+        ? [writeRequest(`${namespace}auth/${mount.path}config`)]
         : []),
     ];
   };
@@ -144,23 +144,23 @@ export function buildGroupMembershipRemoval(
 }
 
 /** Builds the link to a group's name and metadata. A templated rule that reads them is dropped if they are missing. */
-export function buildGroupTemplateValuesChange({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
+export function buildLinkToGroupMetadata({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
   return {
     id: `group-values ${group.id}`,
     effect: `changes the name or metadata of group ${group.name} that policy templates read`,
-    listRequests: () => editIdentity(namespace, 'group', group).writes('name', 'metadata'),
+    listRequests: () => listIdentityEdits(namespace, 'group', group).writes('name', 'metadata'),
   };
 }
 
-export function buildAliasTemplateValuesChange(namespace: string, alias: Alias): RemovablePolicyAttachment {
+export function buildLinkToAliasMetadata(namespace: string, alias: Alias): RemovablePolicyAttachment {
   return {
     id: `alias-values ${alias.id}`,
     effect: `changes the name or metadata of alias ${alias.name} that policy templates read`,
-    listRequests: () => editAlias(namespace, alias, ['name', 'custom_metadata', 'canonical_id']),
+    listRequests: () => listAliasEdits(namespace, alias, ['name', 'custom_metadata', 'canonical_id']),
   };
 }
 
-export function buildEntityPolicyRemoval(
+export function buildLinkToOneEntityPolicy(
   namespace: string,
   entity: ExportedEntity,
   key: NamespacedPolicyName,
@@ -168,18 +168,18 @@ export function buildEntityPolicyRemoval(
   return {
     id: `entity-policy ${entity.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from entity ${entity.name}`,
-    listRequests: () => editIdentity(namespace, 'entity', entity).writes('policies'),
+    listRequests: () => listIdentityEdits(namespace, 'entity', entity).writes('policies'),
   };
 }
 
 /**
  * Builds the link to all of an entity's policies. A merge drops them, and keeps the source entity's tokens and groups.
  */
-export function buildAllEntityPoliciesRemoval(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
+export function buildLinkToEntityPolicies(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
   return {
     id: `entity-policies ${entity.id}`,
     effect: `removes the policies of entity ${entity.name}`,
-    listRequests: () => [write(`${namespace}identity/entity/merge`)],
+    listRequests: () => [writeRequest(`${namespace}identity/entity/merge`)],
   };
 }
 
@@ -187,21 +187,21 @@ export function buildAllEntityPoliciesRemoval(namespace: string, entity: Exporte
  * Builds the link from a role's login to its entity. Without it, the next login creates an entity without policies or
  * groups.
  */
-export function buildEntityAliasRemoval(
+export function buildLinkToEntity(
   role: NamespacedRole,
   namespace: string,
   entity: ExportedEntity,
 ): RemovablePolicyAttachment {
   const listRequests = (): readonly PolicyRemovalRequest[] => [
-    ...editIdentity(namespace, 'entity', entity).deletes,
-    write(`${namespace}identity/entity/batch-delete`),
+    ...listIdentityEdits(namespace, 'entity', entity).deletes,
+    writeRequest(`${namespace}identity/entity/batch-delete`),
     // Merging in an entity that has an alias on the same auth method can replace this entity's alias.
-    write(`${namespace}identity/entity/merge`, 'conflicting_alias_ids_to_keep'),
+    writeRequest(`${namespace}identity/entity/merge`, 'conflicting_alias_ids_to_keep'),
     ...entity.aliases
       .filter(({ mountAccessor }) => mountAccessor === role.accessor)
-      .flatMap((alias) => editAlias(role.namespace, alias, ['name', 'mount_accessor', 'canonical_id', 'entity_id'])),
+      .flatMap((alias) => listAliasEdits(role.namespace, alias, ['name', 'mount_accessor', 'canonical_id', 'entity_id'])),
     ...(role.type === 'approle'
-      ? [write(`${getRoleApiPath(role)}/role-id`), write(getRoleApiPath(role), 'role_id')]
+      ? [writeRequest(`${getRoleApiPath(role)}/role-id`), writeRequest(getRoleApiPath(role), 'role_id')]
       : []),
   ];
   return {
@@ -211,11 +211,11 @@ export function buildEntityAliasRemoval(
   };
 }
 
-export function buildRolePolicyRemoval(role: NamespacedRole, key: NamespacedPolicyName): RemovablePolicyAttachment {
+export function buildLinkToOneRolePolicy(role: NamespacedRole, key: NamespacedPolicyName): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => [
-    write(path, ...POLICY_PARAMETERS),
-    ...(role.type === 'approle' || role.type === 'userpass' ? [write(`${path}/policies`)] : []),
+    writeRequest(path, ...POLICY_PARAMETERS),
+    ...(role.type === 'approle' || role.type === 'userpass' ? [writeRequest(`${path}/policies`)] : []),
   ];
   return {
     id: `role-policy ${path} ${key}`,
@@ -227,32 +227,32 @@ export function buildRolePolicyRemoval(role: NamespacedRole, key: NamespacedPoli
 /**
  * Builds the link to all of a role's policies. A directory user can still log in after their entry in Vault is deleted.
  */
-export function buildAllRolePoliciesRemoval(role: NamespacedRole): RemovablePolicyAttachment {
+export function buildLinkToRolePolicies(role: NamespacedRole): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => {
-    if (role.type === 'approle') return [remove(`${path}/policies`)];
-    return DIRECTORY_AUTH_TYPES.has(role.type) ? [remove(path)] : [];
+    if (role.type === 'approle') return [deleteRequest(`${path}/policies`)];
+    return DIRECTORY_AUTH_TYPES.has(role.type) ? [deleteRequest(path)] : [];
   };
   return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
 }
 
-export function buildDirectoryGroupMembershipRemoval(
+export function buildLinkToDirectoryGroup(
   user: NamespacedRole,
   group: NamespacedRole,
 ): RemovablePolicyAttachment {
   return {
     id: `user-group ${getRoleApiPath(user)} ${group.name}`,
     effect: `removes ${user.name} from group ${group.name}`,
-    listRequests: () => [write(getRoleApiPath(user), 'groups'), remove(getRoleApiPath(user))],
+    listRequests: () => [writeRequest(getRoleApiPath(user), 'groups'), deleteRequest(getRoleApiPath(user))],
   };
 }
 
-export function buildRoleDefaultPolicyRemoval(role: NamespacedRole): RemovablePolicyAttachment {
+export function buildLinkToDefaultPolicy(role: NamespacedRole): RemovablePolicyAttachment {
   const path = DIRECTORY_AUTH_TYPES.has(role.type) ? `${role.namespace}auth/${role.mount}config` : getRoleApiPath(role);
   return {
     id: `role-default ${path}`,
     effect: `removes policy default from ${role.name}`,
-    listRequests: () => [write(path, 'token_no_default_policy')],
+    listRequests: () => [writeRequest(path, 'token_no_default_policy')],
   };
 }
 
@@ -274,7 +274,7 @@ export function listPolicyRemovalRequestPatterns(authMounts: readonly string[]):
   );
   return [
     { path: 'sys/policies/acl/{...}', bits: CAPABILITY_BITS.delete | CAPABILITY_BITS.patch },
-    remove('sys/policy/{...}'),
+    deleteRequest('sys/policy/{...}'),
     ...[...identity.map((path) => `identity/${path}`), ...auth].map((path) => ({
       path,
       bits: WRITE_BITS | CAPABILITY_BITS.delete,

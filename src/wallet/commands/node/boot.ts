@@ -8,7 +8,7 @@ import type { NodeBootResult, BootWithoutLocalStateOptions } from '../../shares/
 import {
   execWithShares,
   findWritableTmpfs,
-  findNodeProgram,
+  findMpcProgram,
   serialiseSharesForNodeProgram,
   assertFolderOnTmpfs,
 } from '../../shares/exec-with-shares.ts';
@@ -28,7 +28,7 @@ import {
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { retry } from '../../../core/retry.ts';
-import { inlineWalletOptions, resolveNodeWallet } from '../shares/wallet-options-without-config-file.ts';
+import { inlineWalletOptions, loadWalletFromOptionsOrConfig } from '../shares/wallet-options-without-config-file.ts';
 
 const DEFAULT_WAIT_SECONDS = 300;
 
@@ -87,11 +87,11 @@ export const command = defineCommand({
     if (!exec && program.length > 0)
       throw new QuorateError('usage', 'a program after -- requires --exec instead of --output');
     const found = exec
-      ? { program: findNodeProgram(file, context.env['PATH'] ?? ''), folder: findWritableTmpfs(context.env) }
+      ? { program: findMpcProgram(file, context.env['PATH'] ?? ''), folder: findWritableTmpfs(context.env) }
       : undefined;
     const output = values.output === undefined ? undefined : resolve(context.cwd, values.output);
     if (output !== undefined) assertFolderOnTmpfs(dirname(output));
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = resolveNodeName(context, values.node);
     const makeIdentity =
       values.tls === undefined

@@ -6,7 +6,7 @@ import { formatTable } from '../../../core/text-layout.ts';
 import { Secret } from '../../../core/secret.ts';
 import { isFolderOnTmpfs } from '../../shares/exec-with-shares.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
-import { resolveNodeWallet } from '../shares/wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from '../shares/wallet-options-without-config-file.ts';
 import {
   type WalletWithConfig,
   resolveNodeName,
@@ -71,9 +71,9 @@ export const command = defineCommand({
     if (check === true && output === STANDARD_OUTPUT)
       throw new QuorateError('usage', 'with --check, --output must be a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     if (root === true) return createRoot(context, known, values, values.name ?? []);
-    if (check === true) return checkAll(context, known, values, output);
+    if (check === true) return checkWalletTls(context, known, values, output);
     const node = resolveNodeName(context, values.node);
     const direct = output === STANDARD_OUTPUT ? await context.secretOutput() : undefined;
     direct?.refuseTerminal();
@@ -160,7 +160,7 @@ interface TlsFinding {
   readonly fault?: string;
 }
 
-async function checkAll(
+async function checkWalletTls(
   context: CommandContext,
   known: WalletWithConfig,
   values: MpcNodeOptionValues,

@@ -17,7 +17,7 @@ import {
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { parseShareEpoch } from './report-staged-share.ts';
-import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 const options = {
   ...nodeCommandOptions,
@@ -63,10 +63,10 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const offered = readOffered(values);
+    const offered = parseConfirmationOptions(values);
     const epoch = parseShareEpoch(values.epoch);
     const until = parseWaitDeadline(values.wait);
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values);
     if (offered === undefined) return showState(context, known.wallet, node);
     const confirmed = await confirmEpoch(known.wallet, node, offered, epoch);
@@ -83,7 +83,7 @@ export const command = defineCommand({
   },
 });
 
-function readOffered(values: OptionValues<typeof options>): TestSignatureOrManualConfirmation | undefined {
+function parseConfirmationOptions(values: OptionValues<typeof options>): TestSignatureOrManualConfirmation | undefined {
   const { signature, as: by, reason } = values;
   if (values['without-evidence'] !== true) {
     if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason require --without-evidence');

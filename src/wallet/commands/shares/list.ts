@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { collectEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import {
@@ -12,7 +12,7 @@ import {
 } from './operator-vault-sessions.ts';
 import {
   loadConfiguredWallet,
-  type NodesSharingClusters,
+  type SameClusterNodeGroups,
   formatSharedClusterWarnings,
   walletOptions,
 } from '../../cli/load-wallet.ts';
@@ -30,7 +30,7 @@ interface WalletSummary {
   readonly advice: readonly WalletStatusWarning['code'][];
   /** Nodes whose KV store could not be read. */
   readonly away: readonly string[];
-  readonly sharedRoot: NodesSharingClusters;
+  readonly sharedRoot: SameClusterNodeGroups;
 }
 
 /** `quorate shares list`: lists the wallets in quorate.yaml, with the epoch of each. */
@@ -53,7 +53,7 @@ export const command = defineCommand({
     const lineOf = async (name: string): Promise<WalletSummary> => {
       const known = await loadConfiguredWallet(context, name, values);
       const { reached, shared } = await connectToNodeKvStores(context, known, loginAt);
-      const gathered = await collectEpochStatements(known.wallet, reached);
+      const gathered = await collectSignedStatements(known.wallet, reached);
       const { statements, faults } = gathered;
       const signs = findKvStoreAnomalies(known.wallet, gathered);
       const { committed, next, settled, advice } = computeWalletStatus(
@@ -78,7 +78,7 @@ export const command = defineCommand({
       lines.push(...(await Promise.all(wallets.slice(from, from + MAX_CONCURRENT_WALLETS).map(lineOf))));
     }
     context.output.result(lines, () => [
-      ...formatTable(lines.map(row), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
+      ...formatTable(lines.map(formatWalletRow), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
       ...reasons,
       ...lines.flatMap(({ wallet, sharedRoot }) =>
         formatSharedClusterWarnings(sharedRoot).map((line) => `${wallet}: ${line}`),
@@ -88,7 +88,7 @@ export const command = defineCommand({
   },
 });
 
-function row(line: WalletSummary): string[] {
+function formatWalletRow(line: WalletSummary): string[] {
   const epoch = line.committed === 0 ? '-' : line.committed.toString();
   return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, describeWalletState(line)];
 }

@@ -9,13 +9,13 @@ import {
   type WalletWithConfig,
   getShareLocation,
   assertNodeClusterId,
-  type NodesSharingClusters,
+  type SameClusterNodeGroups,
 } from '../../cli/load-wallet.ts';
 
 interface Stores {
   readonly reached: readonly MpcNodeKvStoreConnection[];
   /** Nodes that share a cluster, according to quorate.yaml and the IDs that the clusters report. */
-  readonly shared: NodesSharingClusters;
+  readonly shared: SameClusterNodeGroups;
 }
 
 /**

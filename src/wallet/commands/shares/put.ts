@@ -11,12 +11,12 @@ import {
   MAX_KEY_SHARE_JSON_BYTES,
   parseCommitment,
   parseShareIndex,
-  parseProtocolRunId,
+  parseMpcRunId,
   parseSharingScheme,
   parseKeyShareJson,
   type KeyShareJsonInput,
 } from '../../shares/share-input.ts';
-import { type ShareToStage, stageShare } from '../../shares/stage-new-share.ts';
+import { type NewKeyShare, stageShare } from '../../shares/stage-new-share.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
 import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
 import {
@@ -24,7 +24,7 @@ import {
   loadMpcNodeWithDeferredLogin,
   walletArgument,
 } from '../../cli/load-mpc-node-config-and-keys.ts';
-import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 const options = {
   ...nodeCommandOptions,
@@ -73,7 +73,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     // A pipe can be read only once, so run every check that does not need the share first.
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const described = parseShareMetadata(values);
     parseWaitDeadline(values.wait);
     const connect = await loadMpcNodeWithDeferredLogin(context, known, values);
@@ -105,14 +105,14 @@ function parseShareMetadata(values: Values): ShareMetadata {
     scheme: scheme === undefined ? undefined : parseSharingScheme(scheme),
     index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
-    run: run === undefined ? undefined : parseProtocolRunId(run),
+    run: run === undefined ? undefined : parseMpcRunId(run),
     epoch: parseShareEpoch(values.epoch),
   };
   if (values['from-json'] !== true) buildNewShare(described, new Uint8Array());
   return described;
 }
 
-function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMetadata, share: Uint8Array): ShareToStage {
+function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMetadata, share: Uint8Array): NewKeyShare {
   if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
   const missing = scheme === undefined ? 'scheme' : 'index';
   throw new QuorateError('usage', `--${missing} is missing`, {
@@ -120,7 +120,7 @@ function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMeta
   });
 }
 
-async function readNewShare(context: CommandContext, values: Values, described: ShareMetadata): Promise<ShareToStage> {
+async function readNewShare(context: CommandContext, values: Values, described: ShareMetadata): Promise<NewKeyShare> {
   const isDocument = values['from-json'] === true;
   const bytes = await readInput(context, values, isDocument ? MAX_KEY_SHARE_JSON_BYTES : MAX_MPC_SHARE_BYTES);
   if (!isDocument) return buildNewShare(described, bytes);
@@ -128,7 +128,7 @@ async function readNewShare(context: CommandContext, values: Values, described: 
   try {
     document = parseKeyShareJson(decodeText(bytes, 'the share document'));
     assertShareSize(document.share);
-    return buildNewShare(merge(described, document), document.share);
+    return buildNewShare(mergeShareMetadata(described, document), document.share);
   } catch (error) {
     document?.share.fill(0);
     throw error;
@@ -138,7 +138,7 @@ async function readNewShare(context: CommandContext, values: Values, described: 
 }
 
 /** Fills in the values that the document lacks from the options. Conflicting values are an error. */
-function merge(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
+function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
   const either = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];

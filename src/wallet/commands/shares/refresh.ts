@@ -6,13 +6,13 @@ import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { abandonRefreshOrLostShare } from '../../shares/abandon-refresh.ts';
 import { isVerifiableScheme } from '../../shares/feldman-commitment.ts';
 import {
-  isRefreshAbandonedOrContradicted,
+  hasRefreshFailed,
   type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
 } from '../../shares/share-version-state.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
-import { copyEpochStatementsBetweenStores } from '../../shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
@@ -27,7 +27,7 @@ import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
-import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 /**
  * `quorate shares refresh WALLET`: moves the nodes to the next epoch. Run by operators and, with --node, on each node.
@@ -73,7 +73,7 @@ export const command = defineCommand({
     if (values.node === undefined) {
       return copyStatements(context, await loadConfiguredWallet(context, name, values), until, values.next === true);
     }
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values);
     const done: string[] = [];
     if (values.republish === true) {
@@ -107,7 +107,7 @@ async function copyStatements(
   let before: readonly PublishedEpochStatement[] | undefined;
   let wanted: number | undefined;
   for (let pause = INITIAL_POLL_INTERVAL_MS; ; pause = nextPollInterval(pause)) {
-    const gathered = await copyEpochStatementsBetweenStores(wallet, reached, check);
+    const gathered = await syncSignedStatements(wallet, reached, check);
     const status = computeWalletStatus(wallet, computeWalletState(wallet, gathered.statements));
     wanted ??= status.committed + (next ? 1 : 0);
     const isDone = status.settled && status.committed >= wanted;
@@ -143,7 +143,7 @@ function verifyStagedEpochs(
     for (const one of epochs.values()) {
       const headers = [...one.staged.values()].map(({ header }) => header);
       const isComplete =
-        one.epoch > committed && headers.length === wallet.nodes.size && !isRefreshAbandonedOrContradicted(one);
+        one.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(one);
       if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isVerifiableScheme(scheme))) continue;
       await verifyCommitmentWithExternalProgram(context, verifier.program, headers);
       passed.add(one.epoch);

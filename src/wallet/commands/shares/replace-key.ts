@@ -9,7 +9,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/share-version-state.ts';
-import { collectEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -50,7 +50,7 @@ export const command = defineCommand({
     if (old === key) {
       const signs = findKvStoreAnomalies(
         wallet,
-        await collectEpochStatements(wallet, (await connectToNodeKvStores(context, known)).reached),
+        await collectSignedStatements(wallet, (await connectToNodeKvStores(context, known)).reached),
       );
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
@@ -103,7 +103,7 @@ export const command = defineCommand({
  */
 async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = known;
-  const { statements, faults } = await collectEpochStatements(
+  const { statements, faults } = await collectSignedStatements(
     wallet,
     (await connectToNodeKvStores(context, known)).reached,
   );

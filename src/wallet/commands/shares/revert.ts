@@ -1,11 +1,11 @@
 import { defineCommand } from '../../../cli/command.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { stageRevertToEarlierShare } from '../../shares/stage-new-share.ts';
+import { prepareShareRevert } from '../../shares/stage-new-share.ts';
 import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
-import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({
@@ -30,9 +30,9 @@ export const command = defineCommand({
     }
     const [to, next] = [parseIntegerOption(values.to, '--to'), parseShareEpoch(values.epoch)];
     parseWaitDeadline(values.wait);
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values);
-    const { epoch } = await stageRevertToEarlierShare(known.wallet, node, to, next);
+    const { epoch } = await prepareShareRevert(known.wallet, node, to, next);
     return reportStagedShare(context, known, node, {
       epoch,
       wait: values.wait,

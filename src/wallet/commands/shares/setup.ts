@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import {
-  findStaleResourcesIfPermitted,
+  findStaleResourcesOrWarn,
   applyVaultSetupFile,
   type ServerSetupPlan,
 } from '../../../cli/apply-vault-setup-file.ts';
@@ -12,7 +12,7 @@ import { type ResourceChange, diffResource, diffResources } from '../../../vault
 import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createVaultResource } from '../../../vault/setup/resource.ts';
 import { recordPlannedVaultChanges } from '../../../cli/record-planned-vault-changes.ts';
-import { assertSeparateCustodians } from '../../backup/custodians.ts';
+import { assertNoSharedCustodians } from '../../backup/custodians.ts';
 import { buildMpcNodeVaultResources } from '../../setup/mpc-node-vault-resources.ts';
 import {
   findObsoleteNodeResources,
@@ -72,7 +72,7 @@ export const command = defineCommand({
       });
     }
     const known = await loadConfiguredWallet(context, name, values);
-    assertSeparateCustodians(name, known.config.nodes);
+    assertNoSharedCustodians(name, known.config.nodes);
     const nodes = await logInAtNodes(context, known, values.node ?? Object.keys(known.config.nodes));
     const ids = new Map(nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])));
     const shared = known.sharedBy(ids);
@@ -167,7 +167,7 @@ async function searchLeftovers(
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
   const searchAt = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
-    findStaleResourcesIfPermitted(context, `roles and policies on the cluster of ${node}`, find);
+    findStaleResourcesOrWarn(context, `roles and policies on the cluster of ${node}`, find);
   const readable = [];
   for (const one of nodes) {
     readable.push(

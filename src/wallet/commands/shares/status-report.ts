@@ -1,8 +1,8 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { type CollectedEpochStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
-import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
+import { type CollectedSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { computeWalletStatus, type WalletStatus, treatRollbacksAsShareLoss } from '../../shares/status.ts';
 import {
   assessLossTolerance,
   getNoRedundancyWarning,
@@ -11,7 +11,7 @@ import {
 import {
   type ConfiguredWallet,
   type WalletWithConfig,
-  type NodesSharingClusters,
+  type SameClusterNodeGroups,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
 
@@ -19,8 +19,8 @@ import {
 export function reportWalletStatus(
   context: CommandContext,
   known: ConfiguredWallet,
-  gathered: CollectedEpochStatements,
-  shared: NodesSharingClusters,
+  gathered: CollectedSignedStatements,
+  shared: SameClusterNodeGroups,
   extra: object = {},
 ): void {
   const { wallet, config } = known;
@@ -34,7 +34,7 @@ export function reportWalletStatus(
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
   });
-  const current = markRolledBackSharesLost(view, signs).epochs.get(view.committed);
+  const current = treatRollbacksAsShareLoss(view, signs).epochs.get(view.committed);
   const survival = current === undefined ? [] : assessLossTolerance(wallet, current, sites);
   const nodes = status.nodes.map((one) => ({
     ...one,
@@ -67,7 +67,7 @@ const COLUMNS = [
 ] as const;
 
 /** Renders the table of nodes. Omits empty optional columns, to keep it narrow. */
-function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedEpochStatements, width: number): string[] {
+function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedSignedStatements, width: number): string[] {
   const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
   const store = (node: string): string => {
     const missing = lacks.get(node) ?? 0;
@@ -100,7 +100,7 @@ function stateLines({ output: { paint } }: CommandContext, status: WalletStatus)
   ];
 }
 
-const LOSSES: Readonly<Record<WalletLossTolerance['loss'], string>> = {
+const LOSS_LABELS: Readonly<Record<WalletLossTolerance['loss'], string>> = {
   disk: "a node's disk",
   hsm: "a node's HSM",
   cluster: 'a cluster',
@@ -119,7 +119,7 @@ function survivalLines({ output: { paint } }: CommandContext, survival: readonly
     '',
     "According to the nodes' reports, the wallet survives the loss of:",
     ...survival.flatMap(({ loss, survives, reason }) =>
-      wrapWithHangingIndent(`  ${LOSSES[loss].padEnd(15)}${words[survives]}  `, reason),
+      wrapWithHangingIndent(`  ${LOSS_LABELS[loss].padEnd(15)}${words[survives]}  `, reason),
     ),
   ];
 }

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectEpochStatements } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements } from '../../shares/copy-epoch-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -27,7 +27,7 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     const known = await loadConfiguredWallet(context, name, values);
     const { reached, shared } = await connectToNodeKvStores(context, known);
-    const gathered = await collectEpochStatements(known.wallet, reached);
+    const gathered = await collectSignedStatements(known.wallet, reached);
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(gathered.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);

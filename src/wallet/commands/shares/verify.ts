@@ -18,10 +18,10 @@ import { verifyShareWithExternalProgram } from '../../cli/external-share-verifie
 import {
   type WalletWithConfig,
   loadConfiguredWallet,
-  type NodesSharingClusters,
+  type SameClusterNodeGroups,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
-import { resolveNodeWallet } from './wallet-options-without-config-file.ts';
+import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 /**
  * `quorate shares verify WALLET`: checks all KV stores without decrypting or, with --node, decrypts that node's share.
@@ -53,7 +53,7 @@ export const command = defineCommand({
       context.output.say(`No share was decrypted. On each MPC node, run: quorate shares verify ${name} --node NODE`);
       return exit;
     }
-    const known = await resolveNodeWallet(context, name, values);
+    const known = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, known, values, { reading: true });
     const stores = [await readStoreContents({ node: node.name, store: node.store })];
     const { verifyNodeShares } = await import('./verify-node.ts');
@@ -75,7 +75,7 @@ function report(
   context: CommandContext,
   known: WalletWithConfig,
   findings: readonly WalletFinding[],
-  shared: NodesSharingClusters,
+  shared: SameClusterNodeGroups,
   stores: readonly MpcNodeKvStoreContents[],
 ): ExitStatus {
   context.output.result({ wallet: known.wallet.name, findings, sharedRoot: shared }, () => [

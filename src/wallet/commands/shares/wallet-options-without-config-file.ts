@@ -136,7 +136,7 @@ function splitWords(variable = ''): readonly string[] {
 }
 
 /** Loads the wallet from the node's options and environment, or else from quorate.yaml. */
-export async function resolveNodeWallet(
+export async function loadWalletFromOptionsOrConfig(
   context: CommandContext,
   name: string,
   values: InlineWalletValues & { readonly 'accept-shared-root'?: boolean },

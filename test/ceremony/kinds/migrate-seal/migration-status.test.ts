@@ -5,7 +5,7 @@ import {
   isPeerOnNewSeal,
   type SealMigrationStatus,
   fetchMigrationStatus,
-  MIGRATION_STAGE_CHECK,
+  MIGRATION_STAGE_CHECK_CODE,
 } from '../../../../src/ceremony/kinds/migrate-seal/migration-status.ts';
 import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
@@ -21,7 +21,7 @@ const stages = (states: readonly Stage[]): RecordLine[] =>
   states.map(
     ([peer, state, migration], seq) =>
       ({
-        ...{ v: 1, seq, event: 'check', code: MIGRATION_STAGE_CHECK, ok: true, finding: state },
+        ...{ v: 1, seq, event: 'check', code: MIGRATION_STAGE_CHECK_CODE, ok: true, finding: state },
         facts: { peer, 'actual state': state, ...omitUndefined({ 'actual migration': migration }) },
       }) as unknown as RecordLine,
   );

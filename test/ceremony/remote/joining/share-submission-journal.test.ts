@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
-  type CustodianReceiptJournal,
-  createCustodianReceiptJournal,
+  type ShareSubmissionJournal,
+  createShareSubmissionJournal,
   buildCustodianReceiptFileName,
 } from '../../../../src/ceremony/remote/joining/share-submission-journal.ts';
 import type { CeremonyInvitation } from '../../../../src/ceremony/remote/invitation.ts';
@@ -16,8 +16,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(home, { recursive: true }));
 
-const journalFor = (invitation: CeremonyInvitation): CustodianReceiptJournal =>
-  createCustodianReceiptJournal(join(home, buildCustodianReceiptFileName(invitation, 'Alice Example')), invitation);
+const journalFor = (invitation: CeremonyInvitation): ShareSubmissionJournal =>
+  createShareSubmissionJournal(join(home, buildCustodianReceiptFileName(invitation, 'Alice Example')), invitation);
 
 const first = anInvitation();
 

@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/share-version-state.ts';
 import { createKvShareStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
-import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
 import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/signed-node-statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/refresh-fault-injection.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
@@ -91,7 +91,7 @@ describe('the stores of a wallet', () => {
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
-        expect((await copyEpochStatementsBetweenStores(wallet, reached)).faults).toEqual(new Map());
+        expect((await syncSignedStatements(wallet, reached)).faults).toEqual(new Map());
         for (const node of nodes) {
           expect((await runNextRefreshStep(wallet, node)).did).toBe(did);
           if (did === 'acknowledged' && epoch > 1) await confirmEpoch(wallet, node, decision);

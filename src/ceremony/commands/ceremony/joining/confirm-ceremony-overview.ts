@@ -8,7 +8,7 @@ import { listCeremonyScriptCustodians } from '../../../engine/load-ceremony-scri
 import {
   type CeremonyInvitation,
   deriveVerificationWords,
-  hashFieldsSharedAcrossInvitations,
+  computeSessionDigest,
 } from '../../../remote/invitation.ts';
 import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/consent-to-submit-share.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/shared-message-folder.ts';
@@ -33,7 +33,7 @@ export async function showAndConfirmCeremonyOverview(
   const { output, prompts } = context;
   const folder = resolveCustodianReceiptFolder(participant, invitation);
   const file = join(folder, 'confirmed');
-  const digest = `${hashFieldsSharedAcrossInvitations(invitation)}\n`;
+  const digest = `${computeSessionDigest(invitation)}\n`;
   const reviewed = await findReviewedScript(context, invitation.script);
   const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
   // A plan is shown in full: a summary could omit the line that matters.

@@ -23,7 +23,7 @@ import type { ShareSource } from '../../../cli/share-sources.ts';
 import { ShareConsentPrompt } from './share-consent-prompt.ts';
 import { CustodianReceiptDelivery } from './deliver-signed-receipt.ts';
 import { CustodianShareReader } from './read-share.ts';
-import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { openShareSubmissionJournal } from './identify-custodian.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
@@ -46,12 +46,12 @@ const TRANSIENT_ERROR_CODES = new Set<string>([
 ]);
 const SHARE_NOT_NEEDED_MESSAGE = 'Your share is no longer needed for this step. It was not sent.';
 
-type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
+type InvitationResponseState = 'new' | 'agreed' | 'declined' | 'done';
 
 /** The progress of the response to the current invitation. */
-interface Answer {
+interface InvitationResponse {
   readonly invitation: SignedCeremonyInvitation;
-  state: AnswerState;
+  state: InvitationResponseState;
   retryAt?: number;
   lastError?: string;
 }
@@ -75,7 +75,7 @@ export class CeremonyJoinSession {
   readonly #consent: ShareConsentPrompt;
   readonly #shares: CustodianShareReader;
   readonly #delivery: CustodianReceiptDelivery;
-  #current: Answer | undefined;
+  #current: InvitationResponse | undefined;
   /** The invitation whose ticket authenticates to the mailbox. */
   #ticketOf: SignedCeremonyInvitation | undefined;
   #failingSince: number | undefined;
@@ -133,12 +133,12 @@ export class CeremonyJoinSession {
     if (answer.state === 'agreed' && Date.now() >= (answer.retryAt ?? 0)) answer.state = await this.#respond(answer);
   }
 
-  async #seekConsent(invitation: SignedCeremonyInvitation): Promise<AnswerState> {
+  async #seekConsent(invitation: SignedCeremonyInvitation): Promise<InvitationResponseState> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
     if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
-    const { kind } = await (await openCustodianReceiptJournal(context, participant, invitation, 'home')).read();
+    const { kind } = await (await openShareSubmissionJournal(context, participant, invitation, 'home')).read();
     // If the journal has the servers' responses, only the receipt is resent, so no consent is needed.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
     if (decision === 'no') {
@@ -154,10 +154,10 @@ export class CeremonyJoinSession {
     );
   }
 
-  async #respond(answer: Answer): Promise<AnswerState> {
+  async #respond(answer: InvitationResponse): Promise<InvitationResponseState> {
     const { context, participant } = this.#setting;
     const { invitation } = answer;
-    const journal = await openCustodianReceiptJournal(context, participant, invitation, 'home');
+    const journal = await openShareSubmissionJournal(context, participant, invitation, 'home');
     try {
       const receipt = await answerCeremonyInvitation(this.#setting, invitation, {
         journal,
@@ -180,7 +180,7 @@ export class CeremonyJoinSession {
     }
   }
 
-  #skip(reason: string): AnswerState {
+  #skip(reason: string): InvitationResponseState {
     this.#say(reason);
     return 'done';
   }

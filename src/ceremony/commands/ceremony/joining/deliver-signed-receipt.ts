@@ -8,7 +8,7 @@ import { hashEncodedCustodianReceipt } from '../../../remote/custodian-receipt.t
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
 import {
   MAX_SHARE_QUEUE_WAIT_MS,
-  SHARE_QUEUE_REQUEST_FILE_SUFFIX,
+  TURN_REQUEST_SUFFIX,
   buildRequestToJoinShareQueue,
 } from '../../../remote/share-submission-queue.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
@@ -46,7 +46,7 @@ export class CustodianReceiptDelivery {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
     const line = buildRequestToJoinShareQueue(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${SHARE_QUEUE_REQUEST_FILE_SUFFIX}`, line))) return;
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_SUFFIX}`, line))) return;
     const deadline = Date.now() + MAX_SHARE_QUEUE_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {

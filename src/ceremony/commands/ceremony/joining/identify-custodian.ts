@@ -9,8 +9,8 @@ import { resolveCustodianHome } from '../../../custodian/home-folder.ts';
 import { listCeremonyScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-ceremony-script.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
 import {
-  type CustodianReceiptJournal,
-  createCustodianReceiptJournal,
+  type ShareSubmissionJournal,
+  createShareSubmissionJournal,
   buildCustodianReceiptFileName,
 } from '../../../remote/joining/share-submission-journal.ts';
 import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../remote/custodian-receipt.ts';
@@ -128,16 +128,16 @@ export const resolveCustodianReceiptFolder = (
  * Opens the journal of one invitation. A journal started by either form of `join` is continued by the other, because a
  * server counts a new share twice if it is submitted twice.
  */
-export async function openCustodianReceiptJournal(
+export async function openShareSubmissionJournal(
   { cwd }: Pick<CommandContext, 'cwd'>,
   participant: CustodianJoiningCeremony,
   invitation: CeremonyInvitation,
   preferred: 'here' | 'home',
-): Promise<CustodianReceiptJournal> {
+): Promise<ShareSubmissionJournal> {
   const name = buildCustodianReceiptFileName(invitation, participant.name);
   const files = { here: join(cwd, name), home: join(resolveCustodianReceiptFolder(participant, invitation), name) };
   const begun = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
   if (begun === undefined && preferred === 'home')
     await ensurePrivateFolder(resolveCustodianReceiptFolder(participant, invitation));
-  return createCustodianReceiptJournal(begun ?? files[preferred], invitation);
+  return createShareSubmissionJournal(begun ?? files[preferred], invitation);
 }

@@ -92,7 +92,7 @@ async function joinSession(
   return withJoinContext(context, keys, invitation, options, async (setting) => {
     const { cluster, namespace } = setting.loaded.script;
     const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
-    assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
+    assertIsCustodian(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
     context.prompts.quiet(true);
     await showAndConfirmCeremonyOverview(setting, invitation, ownRoster);
     channels.mailbox = undefined;
@@ -130,7 +130,7 @@ async function withJoinContext<T>(
  * Checks that the name is a custodian's. With a mistyped name, `join` would wait through the whole ceremony.
  * @throws QuorateError `share-owner`.
  */
-function assertTakesPart(
+function assertIsCustodian(
   { participant, loaded }: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   holders: readonly string[],

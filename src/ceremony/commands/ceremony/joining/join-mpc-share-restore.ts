@@ -20,7 +20,7 @@ import type { LoadedCeremonyScript } from '../../../engine/load-ceremony-script.
 import { type CeremonyInvitation, deriveVerificationWords } from '../../../remote/invitation.ts';
 import { buildShareSubmissionReceipt } from '../../../remote/joining/build-custodian-receipt.ts';
 import {
-  createCustodianReceiptJournal,
+  createShareSubmissionJournal,
   buildCustodianReceiptFileName,
 } from '../../../remote/joining/share-submission-journal.ts';
 import { serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
@@ -75,7 +75,7 @@ export async function joinShareRestoreCeremony(
           : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
-  const journal = createCustodianReceiptJournal(
+  const journal = createShareSubmissionJournal(
     options.receipt ?? join(context.cwd, buildCustodianReceiptFileName(invitation, custodian.name)),
     invitation,
   );

@@ -1,10 +1,10 @@
 import { replaceFile } from '../../../../core/files/files.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
-import { createCustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
+import { createShareSubmissionJournal } from '../../../remote/joining/share-submission-journal.ts';
 import type { ShareSource } from '../../../cli/share-sources.ts';
 import { CustodianShareReader } from './read-share.ts';
-import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { openShareSubmissionJournal } from './identify-custodian.ts';
 import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
@@ -26,8 +26,8 @@ export async function joinSingleCeremonyStep(
   const { source, receipt: file } = options;
   const journal =
     file === undefined
-      ? await openCustodianReceiptJournal(context, participant, invitation, 'here')
-      : createCustodianReceiptJournal(file, invitation);
+      ? await openShareSubmissionJournal(context, participant, invitation, 'here')
+      : createShareSubmissionJournal(file, invitation);
   const shares = new CustodianShareReader(context, participant);
   try {
     const receipt = await answerCeremonyInvitation(setting, invitation, {

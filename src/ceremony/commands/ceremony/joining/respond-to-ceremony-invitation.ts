@@ -13,12 +13,12 @@ import {
   buildShareSubmissionReceipt,
   validateInvitationRoster,
 } from '../../../remote/joining/build-custodian-receipt.ts';
-import type { CustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
+import type { ShareSubmissionJournal } from '../../../remote/joining/share-submission-journal.ts';
 import { verifyKeyOperationMatchesScript } from '../../../remote/joining/verify-key-operation-matches-script.ts';
 import {
   verifyClusterMatchesInvitation,
   resolveInvitationNamespace,
-  type InvitationWithCustodianClusterConfig,
+  type InvitationContext,
 } from '../../../remote/joining/verify-cluster.ts';
 import { type CustodianReceiptBody, serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 import type { Share } from '../../../shares/share.ts';
@@ -43,9 +43,9 @@ export interface CeremonyJoinContext {
 }
 
 interface StepOptions {
-  readonly journal: CustodianReceiptJournal;
+  readonly journal: ShareSubmissionJournal;
   /** Called after the servers are checked and before the share is read. Throws to refuse. */
-  readonly review?: (joining: InvitationWithCustodianClusterConfig, serverState: readonly string[]) => Promise<void>;
+  readonly review?: (joining: InvitationContext, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: RequestedShare) => Promise<Share>;
   /** Called after the share is read, just before it is sent. Throws if the share is no longer needed. */
@@ -78,7 +78,7 @@ export async function answerCeremonyInvitation(
     login.login(peer, invitation),
   );
   const custodian = participant.name;
-  const joining: InvitationWithCustodianClusterConfig = {
+  const joining: InvitationContext = {
     invitation,
     loaded,
     custodian,
@@ -141,7 +141,7 @@ export async function answerCeremonyInvitation(
  */
 async function proveShare(
   { keys, home, name: holder }: CustodianJoiningCeremony,
-  joining: InvitationWithCustodianClusterConfig,
+  joining: InvitationContext,
   ciphertext: string,
   { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
 ): Promise<CustodianReceiptBody> {

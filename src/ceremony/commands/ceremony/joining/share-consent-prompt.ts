@@ -4,7 +4,7 @@ import { findCustodianShare } from '../../../custodian/share-store.ts';
 import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
 import {
   describeWhyShareIsRequested,
-  findOldShareFingerprintToTest,
+  findRetiringShareFingerprint,
   isOldShareRejectionTest,
 } from '../../../remote/joining/consent-to-submit-share.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
@@ -46,7 +46,7 @@ export class ShareConsentPrompt {
       this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
       return 'yes';
     }
-    const oldShare = findOldShareFingerprintToTest(invitation, loaded, this.#ownRoster, name);
+    const oldShare = findRetiringShareFingerprint(invitation, loaded, this.#ownRoster, name);
     this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
     if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
     let decision: ShareConsentDecision = 'yes';

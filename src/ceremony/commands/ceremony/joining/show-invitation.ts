@@ -4,7 +4,7 @@ import {
   matchesVerificationWords,
   hashCeremonyScriptInInvitation,
 } from '../../../remote/invitation.ts';
-import type { InvitationWithCustodianClusterConfig } from '../../../remote/joining/verify-cluster.ts';
+import type { InvitationContext } from '../../../remote/joining/verify-cluster.ts';
 import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapLines } from '../../../../core/text-layout.ts';
@@ -12,7 +12,7 @@ import { wrapLines } from '../../../../core/text-layout.ts';
 /** Prints the invitation for the custodian to review before any prompt. */
 export function showCeremonyInvitation(
   output: CommandContext['output'],
-  { invitation, loaded, cluster, custodian }: InvitationWithCustodianClusterConfig,
+  { invitation, loaded, cluster, custodian }: InvitationContext,
   seen: readonly string[],
 ): void {
   const { paint } = output;

@@ -1,12 +1,12 @@
 import type { CommandContext } from '../../../../cli/command-context.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import type { CustodianReceiptJournal } from '../../../remote/joining/share-submission-journal.ts';
+import type { ShareSubmissionJournal } from '../../../remote/joining/share-submission-journal.ts';
 import { formatPeerResponsesToSubmittedShare, type CustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 
 /** Prints a receipt for the custodian to deliver. */
 export function showCustodianReceipt(
   context: CommandContext,
-  journal: CustodianReceiptJournal,
+  journal: ShareSubmissionJournal,
   body: CustodianReceiptBody,
   line: string,
 ): void {
