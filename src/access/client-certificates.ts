@@ -108,7 +108,9 @@ interface CertificateKey {
 async function listCertificateKeys(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
   const { session, engine } = place;
   const revoked = await listRevokedSerials(place);
-  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) => readCertificateKey(place, serial));
+  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) =>
+    readCertificateKey(place, serial),
+  );
   return all
     .filter((one) => one !== undefined)
     .filter(({ key }) => !revoked.has(key.accessor))

@@ -119,7 +119,11 @@ export async function lookUpSecretIdAccessor(
   return parseApiKey(getResponseData(reply));
 }
 
-export async function lookUpSecretId(session: RequestSession, at: AuthRoleRef, secret: Secret): Promise<ApiKey | undefined> {
+export async function lookUpSecretId(
+  session: RequestSession,
+  at: AuthRoleRef,
+  secret: Secret,
+): Promise<ApiKey | undefined> {
   const [method, path] = apiCall('approleSecretLookup', toPathParameters(at));
   const reply = await session.request(method, path, { secret_id: secret }, { repeatable: true });
   if (reply.status === 204) return undefined;

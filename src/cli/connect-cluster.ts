@@ -123,7 +123,11 @@ async function selectCluster(
       hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultEnvVariableName('ADDR')}.`,
     });
   }
-  const settings = { ...readPeerSettingsFromEnv(surrounding.address, env), ...chooseProxy(env), ...pickConnectionOptions(choice, cwd) };
+  const settings = {
+    ...readPeerSettingsFromEnv(surrounding.address, env),
+    ...chooseProxy(env),
+    ...pickConnectionOptions(choice, cwd),
+  };
   return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers: [connectPeer(settings)] };
 }
 

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../core/errors.ts';
-import { writeSetupAnnouncement } from '../vault/setup/planned-change-records.ts';
+import { writeSetupAnnouncement } from '../vault/setup/setup-announcements.ts';
 import type { CommandContext } from './command-context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 

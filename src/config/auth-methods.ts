@@ -11,7 +11,10 @@ const mount = v.pipe(
     "expected the auth method's mount path: letters, digits, dots, dashes and slashes",
   ),
 );
-const name = v.pipe(v.string(), v.regex(new RegExp(`^${NAME_PATTERN}$`), 'expected only letters, digits, dots and dashes'));
+const name = v.pipe(
+  v.string(),
+  v.regex(new RegExp(`^${NAME_PATTERN}$`), 'expected only letters, digits, dots and dashes'),
+);
 /** A setting that names a file. */
 export const filePathSchema = v.pipe(
   v.string(),
@@ -101,7 +104,14 @@ export type AuthMethod = AuthSettings['method'];
 /** The settings of one method. */
 export type AuthMethodSettings<M extends AuthMethod> = Extract<AuthSettings, { readonly method: M }>;
 
-const FILE_SETTINGS = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
+const FILE_SETTINGS = [
+  'file',
+  'secret-id-file',
+  'wrapped-secret-id-file',
+  'password-file',
+  'certificate',
+  'key',
+] as const;
 
 /** Returns `auth` with relative file paths resolved against `folder`. */
 export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSettings {

@@ -163,7 +163,10 @@ export async function loadConfig(file: string): Promise<Config> {
     Object.entries(config.clusters).map(([key, one]) => [key, withAbsolutePaths(one, folder)]),
   );
   const wallets = Object.fromEntries(
-    Object.entries(config.wallets).map(([key, one]) => [key, { ...one, nodes: resolveNodeAuthPaths(one.nodes, folder) }]),
+    Object.entries(config.wallets).map(([key, one]) => [
+      key,
+      { ...one, nodes: resolveNodeAuthPaths(one.nodes, folder) },
+    ]),
   );
   const watch = resolveAuditWatchFilePaths(config.watch, folder);
   const records = resolve(folder, config.records);

@@ -32,7 +32,9 @@ export function mayContainSecret(text: string): boolean {
   const rest = text.replaceAll(ADDRESS, ' ; ');
   if (HEXADECIMAL.test(rest) || HEXADECIMAL.test(rest.replaceAll(/[\s:-]/g, ''))) return true;
   if (PADDED_BASE64_KEY.test(rest) || VAULT_TOKEN.test(rest) || TOKEN.test(rest)) return true;
-  return (rest.match(LONG_WORD) ?? []).some((word) => looksRandom(word) && someShareCandidate(word, ({ isNames }) => !isNames));
+  return (rest.match(LONG_WORD) ?? []).some(
+    (word) => looksRandom(word) && someShareCandidate(word, ({ isNames }) => !isNames),
+  );
 }
 
 /**

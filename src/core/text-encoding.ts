@@ -81,7 +81,8 @@ const CHARACTER_NAMES: Readonly<Record<string, string>> = {
 export function describeCharacter(character: string): string {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   const name =
-    CHARACTER_NAMES[character] ?? (/[^\p{C}\p{Z}\p{M}\p{Default_Ignorable_Code_Point}]/u.test(character) ? character : undefined);
+    CHARACTER_NAMES[character] ??
+    (/[^\p{C}\p{Z}\p{M}\p{Default_Ignorable_Code_Point}]/u.test(character) ? character : undefined);
   return name === undefined ? `U+${code}` : `U+${code} (${name})`;
 }
 

@@ -36,7 +36,8 @@ export function loadDefaultCaCertificates(): readonly string[] {
 function loadSystemCaCertificates(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: folders = '' } = env;
-  const bundle = (file === '' ? CA_BUNDLE_FILES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
+  const bundle =
+    (file === '' ? CA_BUNDLE_FILES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
   const single = (folders === '' ? CA_FOLDERS : folders.split(':')).flatMap((folder) =>
     listCertificateFiles(folder, bundle.length > 0),
   );

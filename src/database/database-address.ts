@@ -157,7 +157,8 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
     .toLowerCase()
     .replace('_', '-');
   const tls = MODES.find((one) => one === mode) ?? (Object.hasOwn(MYSQL_MODES, mode) ? MYSQL_MODES[mode] : undefined);
-  if (host === '' || tls === undefined) throw unknownTargetError("the database's address has no host, or an unknown sslmode");
+  if (host === '' || tls === undefined)
+    throw unknownTargetError("the database's address has no host, or an unknown sslmode");
   const database = decodeUrlComponent(url.pathname.replace(/^\//, ''));
   if (engine === 'redis') checkRedis(url, { host, tls, database });
   const sessions = engine === 'postgresql' ? (url.searchParams.get('target_session_attrs') ?? '') : '';
@@ -177,7 +178,8 @@ function parsePorts(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'po
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
   const ports = text.split(',').map((one) => (one === '' ? DEFAULT_DATABASE_PORTS[engine] : Number(one)));
   const [port = DEFAULT_DATABASE_PORTS[engine]] = ports;
-  if (ports.some((one) => !Number.isInteger(one))) throw unknownTargetError("the database's address has an invalid port");
+  if (ports.some((one) => !Number.isInteger(one)))
+    throw unknownTargetError("the database's address has an invalid port");
   return ports.every((one) => one === port) ? { port } : { port, ports };
 }
 
@@ -277,7 +279,9 @@ export async function discoverDatabaseAddress(
       const other = reply.status === 403 ? await diagnoseDatabaseRoleNotGranted(caller, role, { signal }) : undefined;
       throw (
         other ??
-        unknownTargetError(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
+        unknownTargetError(
+          `cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`,
+        )
       );
     }
     if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);

@@ -32,7 +32,9 @@ export async function diagnoseCredentialRequestFailure(
   }
   if (isDenied) {
     const policies = await listTokenPolicies(caller, options);
-    return (await diagnosePoliciesForOtherRoles(policies, role)) ?? noPolicyError(mount, role, type !== undefined, policies);
+    return (
+      (await diagnosePoliciesForOtherRoles(policies, role)) ?? noPolicyError(mount, role, type !== undefined, policies)
+    );
   }
   return diagnoseMissingRole(caller, at, reply, options.signal ?? new AbortController().signal);
 }
@@ -58,7 +60,10 @@ export async function diagnoseDatabaseRoleNotGranted(
   return diagnosePoliciesForOtherRoles(await listTokenPolicies(caller, options), role);
 }
 
-async function diagnosePoliciesForOtherRoles(policies: readonly string[], role: string): Promise<QuorateError | undefined> {
+async function diagnosePoliciesForOtherRoles(
+  policies: readonly string[],
+  role: string,
+): Promise<QuorateError | undefined> {
   const { parseRoleFromPolicyName } = await import('./setup/policies.ts');
   const roles = policies.filter((name) => name !== 'default').map(parseRoleFromPolicyName);
   if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;

@@ -160,7 +160,11 @@ function explainUnrevokedUser(
   return lines;
 }
 
-function explainFailedDatabaseCheck({ login, session, cause }: NonNullable<DatabaseLeaseReport['proof']['database']>): string {
+function explainFailedDatabaseCheck({
+  login,
+  session,
+  cause,
+}: NonNullable<DatabaseLeaseReport['proof']['database']>): string {
   if (login === 'accepted') return 'the server revoked the lease, but the user can still log in to the database';
   if (session === 'open') return 'the server revoked the lease, but the user still has open database sessions';
   return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;

@@ -43,7 +43,11 @@ export async function issueDatabaseCredential(
   options: VaultRequestOptions = {},
 ): Promise<DatabaseCredential> {
   const path = `${mount}/creds/${role}`;
-  const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_RESPONSE_HINT }, options);
+  const { reply, lease } = await requestLease(
+    caller,
+    { method: 'GET', path, role, lostHint: LOST_RESPONSE_HINT },
+    options,
+  );
   if (reply.status !== 200) {
     const { diagnoseCredentialRequestFailure } = await import('./diagnose-credential-failure.ts');
     throw (
@@ -79,7 +83,11 @@ function issueError(role: string, path: string, reply: VaultResponse): QuorateEr
     return databaseEngineError(
       `GET ${path}`,
       reply,
-      SPACE_IN_NAME_PATTERN.test(text) ? SPACE_IN_NAME_HINT : MISSING_GROUP_PATTERN.test(text) ? MISSING_GROUP_HINT : STATEMENTS_FAILED_HINT,
+      SPACE_IN_NAME_PATTERN.test(text)
+        ? SPACE_IN_NAME_HINT
+        : MISSING_GROUP_PATTERN.test(text)
+          ? MISSING_GROUP_HINT
+          : STATEMENTS_FAILED_HINT,
     );
   }
   return databaseEngineError(`GET ${path}`, reply);
@@ -93,7 +101,8 @@ export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (reply, id) 
   });
 };
 
-const STATEMENTS_FAILED_HINT = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
+const STATEMENTS_FAILED_HINT =
+  "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's error when the group that a role inherits its privileges from does not exist. */
 const MISSING_GROUP_PATTERN = /\(SQLSTATE 42704\)/;
 const MISSING_GROUP_HINT =
@@ -134,7 +143,8 @@ export async function listDatabaseLeases(
   options: VaultRequestOptions,
 ): Promise<readonly DatabaseLeaseSummary[]> {
   const base = `${mount}/creds`;
-  const wanted = roles.length > 0 ? roles : (await listLeaseKeys(caller, base, options)).map((key) => key.replace(/\/$/, ''));
+  const wanted =
+    roles.length > 0 ? roles : (await listLeaseKeys(caller, base, options)).map((key) => key.replace(/\/$/, ''));
   const found: DatabaseLeaseSummary[] = [];
   for (const role of wanted) {
     const keys = await listLeaseKeys(caller, `${base}/${role}`, options);
@@ -146,7 +156,11 @@ export async function listDatabaseLeases(
   return found.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
 }
 
-async function listLeaseKeys(caller: VaultSession, prefix: string, options: VaultRequestOptions): Promise<readonly string[]> {
+async function listLeaseKeys(
+  caller: VaultSession,
+  prefix: string,
+  options: VaultRequestOptions,
+): Promise<readonly string[]> {
   const [method, path] = apiCall('listLeases', { prefix });
   const reply = await caller.request(method, path, undefined, options);
   if (reply.status === 404) return [];

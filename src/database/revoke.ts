@@ -5,11 +5,7 @@ import type { ActiveLease } from '../credentials/active-lease.ts';
 import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
 import type { DatabaseConnector, DatabaseAddress } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type {
-  DatabaseRevocationCheck,
-  OwnedDatabaseObjects,
-  DynamicUserSession,
-} from './verify-user-revoked.ts';
+import type { DatabaseRevocationCheck, OwnedDatabaseObjects, DynamicUserSession } from './verify-user-revoked.ts';
 
 /** A database that quorate can log in to. */
 export interface DatabaseLoginTarget {

@@ -72,7 +72,10 @@ const LIVENESS_QUERIES: Readonly<Record<DatabaseEngine, string>> = {
 };
 
 /** Returns a session's state. Polls several times, because a session ends shortly after it is told to terminate. */
-async function pollSessionState(session: DatabaseSession, question: string): Promise<DatabaseRevocationCheck['session']> {
+async function pollSessionState(
+  session: DatabaseSession,
+  question: string,
+): Promise<DatabaseRevocationCheck['session']> {
   for (let tries = 1; tries <= MAX_SESSION_CHECKS; tries += 1) {
     try {
       await session.query(question);
@@ -253,7 +256,9 @@ export async function countOtherSessions(session: DatabaseSession, engine: Datab
  */
 async function terminateOtherSessions(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') {
-    await session.query(wrapAsSessionUser(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHER_SESSIONS_SQL};`));
+    await session.query(
+      wrapAsSessionUser(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHER_SESSIONS_SQL};`),
+    );
   } else if (engine === 'mysql') {
     const rows = await session.query(`SELECT id FROM information_schema.processlist WHERE ${MYSQL_OTHER_SESSIONS_SQL}`);
     // A session may already have ended.
@@ -267,7 +272,8 @@ async function terminateOtherSessions(session: DatabaseSession, engine: Database
  * @throws as `DatabaseSession.query` on a lost connection.
  */
 async function terminateOwnSession(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
-  if (engine === 'postgresql') await session.query(wrapAsSessionUser('PERFORM pg_terminate_backend(pg_backend_pid());'));
+  if (engine === 'postgresql')
+    await session.query(wrapAsSessionUser('PERFORM pg_terminate_backend(pg_backend_pid());'));
 }
 
 /**
@@ -295,7 +301,8 @@ export interface OwnedDatabaseObjects {
 }
 
 const MAX_LISTED_OBJECTS = 5;
-const USER_DEPENDENCIES_SQL = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
+const USER_DEPENDENCIES_SQL =
+  "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
 
 /** An open database session, with the credential to open further ones. */
 interface DatabaseAccess {

@@ -20,15 +20,23 @@ export function checkPinLockout(
     });
   }
   if (flags.userPinLocked) {
-    throw new QuorateError('pin-locked', `the PIN of ${formatTokenName(label)} is locked after too many wrong attempts`, {
-      hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
-    });
+    throw new QuorateError(
+      'pin-locked',
+      `the PIN of ${formatTokenName(label)} is locked after too many wrong attempts`,
+      {
+        hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
+      },
+    );
   }
   if (flags.userPinFinalTry) {
     if (lastTry) return `this is the last try: a wrong PIN locks ${formatTokenName(label)}`;
-    throw new QuorateError('pin-last-try', `one more wrong PIN locks ${formatTokenName(label)}, so quorate did not log in`, {
-      hint: 'Once you are sure of the PIN, use --last-try.',
-    });
+    throw new QuorateError(
+      'pin-last-try',
+      `one more wrong PIN locks ${formatTokenName(label)}, so quorate did not log in`,
+      {
+        hint: 'Once you are sure of the PIN, use --last-try.',
+      },
+    );
   }
   if (flags.protectedPath) {
     return `the PIN of ${formatTokenName(label)} may have to be entered on the device (--without-pin), or given to quorate (on a Luna HSM, the challenge secret)`;

@@ -221,7 +221,11 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   if (flags.extractable !== false)
     faults.push(unfitProblem(describeFlagProblem(flags.extractable, 'the key can be extracted', 'extractable')));
   if (flags.sensitive !== true && !isKept)
-    faults.push(unfitProblem(describeFlagProblem(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive')));
+    faults.push(
+      unfitProblem(
+        describeFlagProblem(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive'),
+      ),
+    );
   if (flags.neverExtractable === false && flags.extractable === false) {
     faults.push(pastExposureWarning('the key was extractable in the past'));
   }
@@ -251,7 +255,8 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
       faults.push(
         keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"),
       );
-    if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfitProblem(`the key size of ${bits} bits is too small`));
+    if (bits !== undefined && bits < MIN_RSA_BITS)
+      faults.push(unfitProblem(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
       faults.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));
   } else {

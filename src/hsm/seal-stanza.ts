@@ -105,7 +105,11 @@ function keySettings({ keyLabel, keyId, oaepHash }: HsmTokenInSealStanza, mechan
 
 function formatStanza(name: string, settings: readonly Setting[]): string[] {
   const width = Math.max(...settings.map(([key]) => key.length));
-  return [`seal "${name}" {`, ...settings.map(([key, value]) => `  ${key.padEnd(width)} = ${quoteHclString(key, value)}`), '}'];
+  return [
+    `seal "${name}" {`,
+    ...settings.map(([key, value]) => `  ${key.padEnd(width)} = ${quoteHclString(key, value)}`),
+    '}',
+  ];
 }
 
 /** Quotes an HCL string. Rejects `${`, which would be read as an interpolation. */

@@ -159,7 +159,8 @@ const LONGEST_SOCKET_NAME = '/S.gpg-agent.browser';
 /** Creates `folder`/gnupg, or a home in the system's temporary folder if that path is too long for a socket. */
 async function createGnupgHome(folder: string): Promise<string> {
   const home = join(folder, 'gnupg');
-  if (Buffer.byteLength(home + LONGEST_SOCKET_NAME) > MAX_GNUPG_SOCKET_BYTES) return mkdtemp(join(tmpdir(), TEMP_HOME_PREFIX));
+  if (Buffer.byteLength(home + LONGEST_SOCKET_NAME) > MAX_GNUPG_SOCKET_BYTES)
+    return mkdtemp(join(tmpdir(), TEMP_HOME_PREFIX));
   await mkdir(home, { mode: 0o700 });
   return home;
 }

@@ -66,7 +66,12 @@ export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>
 }
 
 /** Returns the folders whose entire content belongs to the cluster, whenever it was written. */
-function listOwnedFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
+function listOwnedFolders({
+  peers,
+  postgres,
+  gnupgHomes,
+  folders = [],
+}: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
   const servers = [...peers.map(({ config }) => dirname(config)), ...(postgres === undefined ? [] : [postgres])];
   return new Set([...servers, ...gnupgHomes, ...folders]);
 }
@@ -98,7 +103,11 @@ interface StopResult {
  * @throws QuorateError `file-missing` or `file-invalid` if no cluster was kept there, or it was moved; `program-failed`
  * if a server does not exit, or processes cannot be listed. Nothing is deleted in these cases.
  */
-export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<StopResult> {
+export async function stopRunningRehearsal(
+  folder: string,
+  run: SubprocessRunner,
+  standing?: string,
+): Promise<StopResult> {
   const place = await realpath(folder).catch((error: unknown) => {
     throw toFileError(folder, error);
   });
@@ -160,10 +169,7 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   }));
   if (postgres === undefined) return servers;
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
-  return [
-    ...servers,
-    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresMarkerArgument(postgres) },
-  ];
+  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresMarkerArgument(postgres) }];
 }
 
 function findProcesses({ argument, folder }: KeptServer): readonly number[] {

@@ -184,7 +184,9 @@ export async function rehearseAutoUnseal(
   const known = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
   await waitUntil('the peers to report missing HSM tokens', signal, async () =>
-    (await readPeerLogs(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
+    (await readPeerLogs(cluster)).every((log, index) =>
+      log.slice(known[index]?.length).includes('decryption needs 2 of 3'),
+    ),
   );
   for (const peer of peers) {
     if (!(await peer.sealStatus({ signal })).sealed) {

@@ -91,7 +91,9 @@ export function renderRehearsalInitScript(
   ];
   return renderRehearsalScript(init, people, {
     'first-writes': withLocalAudit(writes, PEER_FILES.audit),
-    'root-token': { pgp: toPgpFields(getSimulatedCustodian(people, init.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME)) },
+    'root-token': {
+      pgp: toPgpFields(getSimulatedCustodian(people, init.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME)),
+    },
     'insecure-plain-shares': false,
     'ceremony-login': login?.method === 'approle' ? { ...login, 'secret-id-file': secretIdFile } : login,
   });

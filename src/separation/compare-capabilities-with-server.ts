@@ -103,7 +103,8 @@ export async function compareCapabilitiesWithServer(
       const holder = createHash('sha256').update(buildTemplateCacheKey(credential)).digest('hex').slice(0, 32);
       const who = rendered ? `-${holder}` : '';
       const inner = rendered ? `-${getPolicyNamespace(key).replaceAll('/', '.')}` : '';
-      const text = (): string => (rendered ? renderPolicyText(world, key, credential, place) : getExportedPolicyText(world, key));
+      const text = (): string =>
+        rendered ? renderPolicyText(world, key, credential, place) : getExportedPolicyText(world, key);
       return load(home, place, `${prefix}-${getPolicyName(key)}${inner}${who}`.toLowerCase(), text);
     });
     if (names.length === 0) return [];

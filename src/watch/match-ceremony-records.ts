@@ -1,5 +1,5 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/load-ceremony-records.ts';
-import { SetupAnnouncements } from '../vault/setup/planned-change-records.ts';
+import { SetupAnnouncements } from '../vault/setup/setup-announcements.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';

@@ -1,8 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import {
-  type ShareReaders,
-  findSmallestColludingSet,
-} from '../../src/separation/custodians/smallest-colluding-set.ts';
+import { type ShareReaders, findSmallestColludingSet } from '../../src/separation/custodians/smallest-colluding-set.ts';
 import type { ShareSeparationProof } from '../../src/separation/access-analysis/findings.ts';
 import { proveShareSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import type { ConfiguredCustodianIdentity } from '../../src/separation/key-share-locations.ts';

@@ -23,7 +23,7 @@ const EXEMPT_CONSTANTS: Readonly<Record<string, string>> = {
   ENDPOINT: 'a result of Peer.endpoint',
   ENDPOINTS: 'the results of Peer.endpoint',
   PEER_JOIN: 'classifies audit entries',
-  POLICY: 'classifies setup resources',
+  POLICY_PATH_PREFIX: 'classifies setup resources',
   WRITTEN_ONCE: 'storage keys',
 };
 

@@ -77,7 +77,9 @@ export const createApiKeyTestLogin = (
 ): TestLoginMethod => ({
   ...{ what: 'the key', networks },
   attempt:
-    roleId === undefined ? createCertLoginAttempt(at, { clientIdentity: secret }) : createAppRoleLoginAttempt(at, roleId, secret),
+    roleId === undefined
+      ? createCertLoginAttempt(at, { clientIdentity: secret })
+      : createAppRoleLoginAttempt(at, roleId, secret),
 });
 
 const createAppRoleLoginAttempt =

@@ -17,12 +17,7 @@ interface CustomChangeSpec {
   readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const createCustomChange = ({
-  path,
-  lines,
-  state = 'new',
-  make,
-}: CustomChangeSpec): ResourceChange => ({
+export const createCustomChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state,
   lines,

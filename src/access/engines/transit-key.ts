@@ -2,11 +2,7 @@ import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import {
-  createUnchangedPlanEntry,
-  createResourceAndVerify,
-  createCustomChange,
-} from './setup-plan-helpers.ts';
+import { createUnchangedPlanEntry, createResourceAndVerify, createCustomChange } from './setup-plan-helpers.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {

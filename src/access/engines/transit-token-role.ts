@@ -12,8 +12,12 @@ export const isSigningKey = ({ type }: TransitKeyConfig): boolean => /^(?:ed2551
 export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule[] {
   const { mount, name } = key;
   return [
-    ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign : TRANSIT_OPERATIONS.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
-    ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
+    ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign : TRANSIT_OPERATIONS.encrypt).map(
+      (how) => [`${mount}/${how}/${name}`, 'update'] as const,
+    ),
+    ...(isSigningKey(key)
+      ? TRANSIT_OPERATIONS.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const)
+      : []),
     // Exposes the key's type, versions and public keys.
     [`${mount}/keys/${name}`, 'read'],
     ['auth/token/renew-self', 'update'],

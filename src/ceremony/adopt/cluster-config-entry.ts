@@ -4,7 +4,7 @@ import type { ClusterConfig } from '../../config/config.ts';
 import { renderYaml } from '../../core/documents/yaml.ts';
 import { appendYaml, hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import type { LocatedPeer } from './locate-peers.ts';
-import { addSchemaComment } from '../../core/documents/schema-comment.ts';
+import { addSchemaComment } from '../../core/documents/editor-schema-link.ts';
 
 /** A cluster entry to write to quorate.yaml. File paths are relative to quorate.yaml. */
 export interface ClusterConfigEntry {

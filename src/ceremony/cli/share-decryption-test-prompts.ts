@@ -13,7 +13,8 @@ const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'bug', 'deadline-passe
 /** The start of the line that `custodian decrypt --proof` prints. */
 const PROOF_START = '{"proof":"share",';
 
-const NEXT_STEP_NOTICE = 'After decrypting their new shares, a threshold of custodians must submit them at this terminal.';
+const NEXT_STEP_NOTICE =
+  'After decrypting their new shares, a threshold of custodians must submit them at this terminal.';
 const REMOTE_ADVICE =
   'If too few custodians have their private key here, choose "stop" and resume the ceremony with --remote: all custodians then use their own machines.';
 const NO_REMOTE_ADVICE =

@@ -90,7 +90,9 @@ export async function requestPeerRestart(
   for (let asked = 0; asked < (command === undefined ? MAX_PROMPTS : 1); asked += 1) {
     const watch = new RestartDetector(peer, isBack !== undefined);
     try {
-      await (command === undefined ? performManualStep(run, say, { task }) : runRestartCommand(run, peer, say, command));
+      await (command === undefined
+        ? performManualStep(run, say, { task })
+        : runRestartCommand(run, peer, say, command));
       const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
       while (!watch.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;
@@ -110,7 +112,12 @@ export async function requestPeerRestart(
   });
 }
 
-async function runRestartCommand(run: CeremonyContext, { name, address }: Peer, say: string, line: string): Promise<void> {
+async function runRestartCommand(
+  run: CeremonyContext,
+  { name, address }: Peer,
+  say: string,
+  line: string,
+): Promise<void> {
   await recordAndShowNote(run, `running the restart command for ${name}`);
   const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const command = { line, host, folder: run.scriptFolder };

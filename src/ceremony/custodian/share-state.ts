@@ -104,7 +104,9 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
   return isSameHistory && isComplete
     ? { state: 'void' }
-    : createUnknownState('the roster does not list this share. It was discarded, or is from another cluster that had this name.');
+    : createUnknownState(
+        'the roster does not list this share. It was discarded, or is from another cluster that had this name.',
+      );
 }
 
 const createUnknownState = (reason: string): Evaluation => ({ state: 'unknown', reason });

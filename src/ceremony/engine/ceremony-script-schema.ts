@@ -13,7 +13,13 @@ const singleLineCheck = v.regex(/^[^\p{Cc}]*$/u, 'one line of text');
 /** Rejects text that the record would reject, before anything is changed. Some text is only recorded at the end. */
 const noSecretCheck = v.check((text: string) => !mayContainSecret(text), 'this looks like a share or a token');
 
-export const singleLineTextSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), singleLineCheck, noSecretCheck);
+export const singleLineTextSchema = v.pipe(
+  v.string(),
+  v.minLength(1),
+  v.maxLength(200),
+  singleLineCheck,
+  noSecretCheck,
+);
 export const scriptFilePathSchema = v.pipe(
   v.string(),
   v.minLength(1),
@@ -42,7 +48,14 @@ export const ceremonyNamespaceSchema = v.pipe(
 export const peerNameSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(253), singleLineCheck);
 
 /** An `sh` command line that restarts one peer. The record quotes it. */
-export const restartCommandSchema = v.pipe(v.string(), v.trim(), v.minLength(1), v.maxLength(340), singleLineCheck, noSecretCheck);
+export const restartCommandSchema = v.pipe(
+  v.string(),
+  v.trim(),
+  v.minLength(1),
+  v.maxLength(340),
+  singleLineCheck,
+  noSecretCheck,
+);
 
 export const pgpKeySchema = v.strictObject({
   file: scriptFilePathSchema,

@@ -160,7 +160,8 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
     title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,
     who: 'custodians',
     done: async (run) =>
-      findRecordedChecks(run.events, BACKUP_DECRYPTED_CHECK).length > 0 && (script.trial || (await inspectBackup(script, run)).isPresent),
+      findRecordedChecks(run.events, BACKUP_DECRYPTED_CHECK).length > 0 &&
+      (script.trial || (await inspectBackup(script, run)).isPresent),
     async run(run) {
       const subject = await inspectBackup(script, run);
       const pieces = new Map<string, Secret>();
@@ -180,7 +181,11 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
   };
 }
 
-async function recordBackupDecrypted(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
+async function recordBackupDecrypted(
+  run: CeremonyContext,
+  { signed }: RestoreTarget,
+  salted: Uint8Array,
+): Promise<void> {
   const { header } = signed.manifest;
   const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
   const finding = `the backup holds the key share that the MPC node ${header.node} stored for key share epoch ${header.epoch}`;

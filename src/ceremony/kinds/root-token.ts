@@ -211,7 +211,12 @@ async function usePlan(
   } else {
     await applyWithToken(run, actions, options);
   }
-  await run.record({ event: 'check', code: PLAN_APPLIED_CHECK, ok: true, finding: 'all actions of the plan were applied' });
+  await run.record({
+    event: 'check',
+    code: PLAN_APPLIED_CHECK,
+    ok: true,
+    finding: 'all actions of the plan were applied',
+  });
 }
 
 async function applyWithToken(

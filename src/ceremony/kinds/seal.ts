@@ -109,7 +109,8 @@ function quorumStep(script: SealScript): CeremonyStep {
 /** Verifies that the cluster can be unsealed again. Uses the servers' seal type: the roster may predate a migration. */
 async function proveUnsealable(run: CeremonyContext): Promise<void> {
   const surveys = await fetchClusterStatus(run);
-  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return checkSharesAgainstRoster(run);
+  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir'))
+    return checkSharesAgainstRoster(run);
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
   // Sealing Vault leaves too few standbys to elect an active node, which the test needs.
   if (!surveys.some(isPeerUnsealed) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {

@@ -119,10 +119,16 @@ function collectStep(script: UnsealScript): CeremonyStep {
       const left = await unsealSelectedPeers(run, peers, script);
       // Namespaces can be reached only through an unsealed peer.
       const inner = left.length < peers.length ? selectNamespaces(script, run) : [];
-      const shut = await unsealNamespaces(run, inner, (inside) => unsealSelectedPeers(inside, inside.cluster.peers, script));
+      const shut = await unsealNamespaces(run, inner, (inside) =>
+        unsealSelectedPeers(inside, inside.cluster.peers, script),
+      );
       if (left.length > 0) {
         const empty = (await fetchPeerStatuses(peers, { signal: run.signal })).filter(isEmpty);
-        throw stillSealedError(run, [...left, ...shut], { open: peers.length - left.length, peers: peers.length, empty });
+        throw stillSealedError(run, [...left, ...shut], {
+          open: peers.length - left.length,
+          peers: peers.length,
+          empty,
+        });
       }
       if (shut.length > 0) throw namespacesSealedError(shut);
     },

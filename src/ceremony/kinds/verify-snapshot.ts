@@ -78,7 +78,9 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
       who: 'custodians',
       done: (run) => {
         const latest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
-        return findRecordedChecks(run.events, READABLE_CHECK).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
+        return findRecordedChecks(run.events, READABLE_CHECK).some(
+          ({ ok, facts }) => ok && facts?.['digest'] === latest,
+        );
       },
       run: (run) => unsealAndDecrypt(run, script),
     },

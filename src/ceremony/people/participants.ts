@@ -5,7 +5,10 @@ import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-sc
 type ScriptParticipant = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 
 /** Builds the record's `participant` events for the people that a script names. */
-export function buildParticipantEvents(script: BaseCeremonyScript, custodians: readonly ScriptParticipant[]): RecordEvent[] {
+export function buildParticipantEvents(
+  script: BaseCeremonyScript,
+  custodians: readonly ScriptParticipant[],
+): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
     (one: ScriptParticipant): RecordEvent => ({

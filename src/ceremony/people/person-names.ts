@@ -19,7 +19,8 @@ export function normalisePersonName(name: string): string {
   return COMPOSABLE_PATTERN.test(typed) ? typed.normalize('NFC') : typed;
 }
 
-export const isValidPersonName = (name: string): boolean => PERSON_NAME_PATTERN.test(name) && !INVISIBLE_PATTERN.test(name);
+export const isValidPersonName = (name: string): boolean =>
+  PERSON_NAME_PATTERN.test(name) && !INVISIBLE_PATTERN.test(name);
 
 /** Describes the allowed characters, or names the invisible character if there is one. */
 export function describeInvalidName(name: string): string {

@@ -33,7 +33,12 @@ export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, in
   return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
 }
 
-async function applyAction(run: CeremonyContext, session: PeerSession, one: RootTokenPlanAction, title: string): Promise<void> {
+async function applyAction(
+  run: CeremonyContext,
+  session: PeerSession,
+  one: RootTokenPlanAction,
+  title: string,
+): Promise<void> {
   switch (one.action) {
     case 'write':
       await applyCeremonyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);

@@ -106,9 +106,7 @@ async function findDifferingFields(
   const there = flattenMountConfig(found);
   const comparable = Object.entries(data).filter(([key]) => key in there);
   if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
-  const different = comparable
-    .filter(([key, value]) => !fieldMatchesReadBack(key, value, there))
-    .map(([key]) => key);
+  const different = comparable.filter(([key, value]) => !fieldMatchesReadBack(key, value, there)).map(([key]) => key);
   return different.length === 0 ? 'none' : different.join(', ');
 }
 

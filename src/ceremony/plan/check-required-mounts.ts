@@ -76,7 +76,11 @@ async function findMissingMount(
 }
 
 /** Returns a message if the server has no plugin of this type, as far as the token can read the catalogue. */
-async function findMissingPlugin(session: PeerSession, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
+async function findMissingPlugin(
+  session: PeerSession,
+  kind: MountPath['kind'],
+  type: unknown,
+): Promise<string | undefined> {
   // `kv-v2` is an alias for `kv` with a version option.
   const name = typeof type === 'string' ? type.replace(/^kv-v[12]$/, 'kv') : '';
   if (!/^[\w-]+$/.test(name) || name === 'plugin') return undefined;

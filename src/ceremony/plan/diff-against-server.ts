@@ -76,9 +76,7 @@ export function hasExpectedFields(
   expected: Readonly<Record<string, unknown>>,
   fields: Readonly<Record<string, unknown>>,
 ): boolean {
-  return Object.entries(expected).every(
-    ([key, value]) => key in fields && fieldMatchesReadBack(key, value, fields),
-  );
+  return Object.entries(expected).every(([key, value]) => key in fields && fieldMatchesReadBack(key, value, fields));
 }
 
 async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
@@ -110,9 +108,7 @@ function describeAction(one: RootTokenPlanAction, there: PathState): readonly st
     const all = Object.entries(one.data).flatMap(([key, value]) => formatAddedField(key, value));
     return [there.kind === 'absent' ? 'new' : state, ...truncateLines(all)];
   }
-  const different = Object.entries(one.data).filter(
-    ([key, value]) => !fieldMatchesReadBack(key, value, there.fields),
-  );
+  const different = Object.entries(one.data).filter(([key, value]) => !fieldMatchesReadBack(key, value, there.fields));
   if (different.length === 0) return ['no change'];
   const may = mayShowValues(one.path);
   return [

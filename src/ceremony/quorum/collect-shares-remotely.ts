@@ -10,7 +10,7 @@ import {
   throwTooFewShares,
   createWrongSharesError,
 } from './share-collection-options.ts';
-import type { QuorumOperation } from './quorum-operation-types.ts';
+import type { QuorumOperation } from './share-submission-types.ts';
 import type { ShareSet } from './share-set.ts';
 
 /**

@@ -19,7 +19,7 @@ import {
 } from './share-collection-options.ts';
 import { listAcceptedShares } from './started-key-operations.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
-import type { QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
+import type { QuorumOperation, ShareSubmissionProgress } from './share-submission-types.ts';
 import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**

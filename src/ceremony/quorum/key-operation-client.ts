@@ -9,7 +9,7 @@ import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 import { fetchKeyOperationStatus, type KeyOperationStatus, parseShareResponse } from './key-operation-responses.ts';
-import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './quorum-operation-types.ts';
+import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './share-submission-types.ts';
 
 export type KeyOperationKind = Extract<
   ProductSpecificEndpointName,

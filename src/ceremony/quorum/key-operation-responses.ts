@@ -3,7 +3,7 @@ import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import type { ShareSubmissionResponse, QuorumOperationResult } from './quorum-operation-types.ts';
+import type { ShareSubmissionResponse, QuorumOperationResult } from './share-submission-types.ts';
 
 /**
  * Parsers for responses to rotations and root token generations. Errors are classified by both status and text, because

@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { SharePromptOptions } from '../shares/share-prompt.ts';
 import type { CustodianTask } from '../remote/custodian-task.ts';
-import type { QuorumOperationResult, QuorumOperation } from './quorum-operation-types.ts';
+import type { QuorumOperationResult, QuorumOperation } from './share-submission-types.ts';
 import type { ShareSet } from './share-set.ts';
 
 /** Options for collecting shares from local or remote custodians. */

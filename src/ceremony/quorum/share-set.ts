@@ -23,10 +23,7 @@ export function hasOnlyOneKeyShare({ roster }: ShareSet, required: number): bool
 }
 
 /** Returns a context whose prompts ask for the shares of this set. */
-export function withSharePrompts(
-  run: CeremonyContext,
-  { name, isNew, roster }: ShareSet,
-): CeremonyContext {
+export function withSharePrompts(run: CeremonyContext, { name, isNew, roster }: ShareSet): CeremonyContext {
   const holders = roster?.shares.map(({ holder }) => holder);
   const nextShare: CeremonyContext['people']['nextShare'] = (request) =>
     run.people.nextShare({ ...request, wanted: name, ...omitUndefined({ isNew, holders }) });

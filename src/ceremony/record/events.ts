@@ -145,7 +145,13 @@ const EVENTS = {
   /** A remote custodian's receipt, signed with their key and stored as a file. */
   'receipt': v.strictObject({ step, who: line, ssh, file: line, digest, answer: freeText }),
   'roster': v.strictObject({ step, generation: nonNegativeInteger, file: line, digest }),
-  'write': v.strictObject({ step, peer: line, request: addressOrPath, fields: v.array(line), status: nonNegativeInteger }),
+  'write': v.strictObject({
+    step,
+    peer: line,
+    request: addressOrPath,
+    fields: v.array(line),
+    status: nonNegativeInteger,
+  }),
   'login': v.strictObject({ step, method: line, mount: line, policies: v.array(line), root: v.boolean() }),
   'capability.proved': v.strictObject({
     step,

@@ -172,7 +172,9 @@ class FileRecorder implements CeremonyRecorder {
     if (!isRecord(event)) throw invalidEventError(['the event is not an object']);
     const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
     if (taken.length > 0)
-      throw invalidEventError(taken.map((name) => `the field ${name} is set automatically and must not be part of the event`));
+      throw invalidEventError(
+        taken.map((name) => `the field ${name} is set automatically and must not be part of the event`),
+      );
     const value = {
       ...truncateDescriptions(event),
       seq: this.#lines.length + 1,
@@ -184,7 +186,8 @@ class FileRecorder implements CeremonyRecorder {
     if (!checked.ok) throw invalidEventError(checked.faults);
     // A difference means that the schema skipped a key, such as `__proto__`, which would otherwise be dropped silently.
     const text = canonicalJson(value);
-    if (text !== canonicalJson(checked.line)) throw invalidEventError(['the event has a field that is not in the schema']);
+    if (text !== canonicalJson(checked.line))
+      throw invalidEventError(['the event has a field that is not in the schema']);
     return text;
   }
 

@@ -95,7 +95,9 @@ export function renderFieldValue(value: unknown): HtmlContent {
     return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? renderHtmlCode(value) : value;
   if (Array.isArray(value)) return value.length === 0 ? 'none' : value.map(String).join(', ');
   if (typeof value === 'object' && value !== null) {
-    const members = Object.entries(value).map(([name, member]) => `${formatFieldLabel(name)} ${formatPlainValue(member)}`);
+    const members = Object.entries(value).map(
+      ([name, member]) => `${formatFieldLabel(name)} ${formatPlainValue(member)}`,
+    );
     return members.length === 0 ? 'nothing' : members.join(', ');
   }
   return formatPlainValue(value);

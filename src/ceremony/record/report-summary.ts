@@ -66,7 +66,10 @@ function describePeople(lines: readonly RecordLine[]): string {
       receivers,
       (names) => `${receivers.length === 1 ? 'a new share was' : 'new shares were'} issued to ${names}`,
     ),
-    ...formatClause(others, (names, is) => `${names} ${is} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`),
+    ...formatClause(
+      others,
+      (names, is) => `${names} ${is} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`,
+    ),
     ...formatClause(
       withRole('witness'),
       (names, is) => `${names} ${is} listed as ${is === 'is' ? 'a witness' : 'witnesses'}`,

@@ -6,11 +6,7 @@ import { readFileWithLimit } from '../../core/files/files.ts';
 import { createRecordFinding, type RecordVerificationFinding } from './verification-finding.ts';
 import { type Participant, type ParticipantRole, toSignatureFileBaseName } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
-import {
-  RECORD_DISSENT_SSH_NAMESPACE,
-  RECORD_SSH_SIGNATURE_NAMESPACE,
-  parseRecordDissent,
-} from './signatures.ts';
+import { RECORD_DISSENT_SSH_NAMESPACE, RECORD_SSH_SIGNATURE_NAMESPACE, parseRecordDissent } from './signatures.ts';
 
 export interface ParticipantSignatureResult {
   readonly name: string;

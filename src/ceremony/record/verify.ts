@@ -175,7 +175,8 @@ async function checkOutputs(place: RecordLocation, record: ParsedRecord): Promis
   const derived = [RECORD_FILE, REPORT_FILE, VERIFY_INSTRUCTIONS_FILE];
   const present = await listRecordFiles(place.folder);
   for (const name of present) {
-    if (!sums.has(name) && !Object.hasOwn(outputs, name)) note(`${sanitiseFileName(name)} is not an output of the ceremony`);
+    if (!sums.has(name) && !Object.hasOwn(outputs, name))
+      note(`${sanitiseFileName(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
   const differs = async (name: string, make: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>

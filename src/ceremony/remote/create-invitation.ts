@@ -11,11 +11,7 @@ import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
-import {
-  type SentCeremonyInvitation,
-  listSentCeremonyInvitations,
-  INVITATION_CHECK_CODE,
-} from './sent-invitations.ts';
+import { type SentCeremonyInvitation, listSentCeremonyInvitations, INVITATION_CHECK_CODE } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
 import { getRequestedKeyOperationKind, type CustodianTask } from './custodian-task.ts';

@@ -4,7 +4,7 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
-import { writeSetupAnnouncement } from '../../vault/setup/planned-change-records.ts';
+import { writeSetupAnnouncement } from '../../vault/setup/setup-announcements.ts';
 import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { getRequestedKeyOperationKind } from './custodian-task.ts';

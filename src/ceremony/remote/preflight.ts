@@ -106,10 +106,7 @@ async function checkTickets(
   let role: CustodianTokenSetupProblem | undefined;
   try {
     if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
-      return passedCheck(
-        TICKETS_CHECK_CODE,
-        'custodians need no token: the server accepts their shares without one',
-      );
+      return passedCheck(TICKETS_CHECK_CODE, 'custodians need no token: the server accepts their shares without one');
     }
     role = await withPeerSession(run, active, (session) => findCustodianTokenRoleProblem(session, run.signal));
   } catch (error) {

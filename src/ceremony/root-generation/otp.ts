@@ -26,7 +26,8 @@ export function generateOtp(length: number): Secret {
   }
   const bytes = new Uint8Array(length);
   try {
-    for (let index = 0; index < length; index += 1) bytes[index] = OTP_ALPHABET.charCodeAt(randomInt(OTP_ALPHABET.length));
+    for (let index = 0; index < length; index += 1)
+      bytes[index] = OTP_ALPHABET.charCodeAt(randomInt(OTP_ALPHABET.length));
     return new Secret(bytes);
   } finally {
     bytes.fill(0);

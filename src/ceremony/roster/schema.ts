@@ -52,7 +52,12 @@ const entry = v.pipe(
   ),
 );
 
-const previousEntrySchema = v.strictObject({ generation: positiveIntegerSchema, holder: personNameSchema, x: coordinate, fingerprint });
+const previousEntrySchema = v.strictObject({
+  generation: positiveIntegerSchema,
+  holder: personNameSchema,
+  x: coordinate,
+  fingerprint,
+});
 
 const roster = v.pipe(
   v.strictObject({
@@ -87,7 +92,10 @@ const roster = v.pipe(
     ['shares'],
   ),
   v.forward(
-    v.check((one) => areDistinct(one.shares.flatMap((share) => share.pgp ?? [])), 'two shares have the same OpenPGP key'),
+    v.check(
+      (one) => areDistinct(one.shares.flatMap((share) => share.pgp ?? [])),
+      'two shares have the same OpenPGP key',
+    ),
     ['shares'],
   ),
   v.forward(

@@ -38,7 +38,9 @@ export interface ShareValidationOptions {
  */
 export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const admission =
-    options.roster === undefined ? validateWithoutRoster(share, options) : validateWithRoster(options.roster, share, options);
+    options.roster === undefined
+      ? validateWithoutRoster(share, options)
+      : validateWithRoster(options.roster, share, options);
   const { holder } = admission;
   if (holder !== undefined && options.expectedHolder !== undefined && holder !== options.expectedHolder) {
     throw new QuorateError('share-owner', `this is ${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {

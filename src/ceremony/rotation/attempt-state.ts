@@ -130,7 +130,8 @@ export async function recordNoValidShares(run: CeremonyContext, finding: string)
  */
 export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): boolean {
   const last = events.findLast(
-    (event) => event.event === 'check' && (event.code === NO_VALID_SHARES_CHECK || event.code === VALID_SHARE_SET_CHECK),
+    (event) =>
+      event.event === 'check' && (event.code === NO_VALID_SHARES_CHECK || event.code === VALID_SHARE_SET_CHECK),
   );
   return last?.event === 'check' && last.code === NO_VALID_SHARES_CHECK;
 }

@@ -110,7 +110,11 @@ async function confirmStoredUnsealKey(
 }
 
 /** Reports whether the leader has the new share count and threshold, which are written last. */
-async function hasNewSealConfig(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
+async function hasNewSealConfig(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  { peer }: ActiveNodeSession,
+): Promise<boolean> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return true;
   const { shares, threshold } = await peer.sealStatus({ signal: run.signal });
   return shares === plan.shares && threshold === plan.threshold;

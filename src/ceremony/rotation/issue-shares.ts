@@ -150,7 +150,5 @@ export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: Rot
     single: plan.shares === 1,
     generation: getNextShareGenerationNumber(run),
   }));
-  await collectShareDecryptionProofs(run, issued, () =>
-    getDecryptionProofs(requireRotationAttempt(run)),
-  );
+  await collectShareDecryptionProofs(run, issued, () => getDecryptionProofs(requireRotationAttempt(run)));
 }

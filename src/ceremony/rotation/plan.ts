@@ -54,9 +54,7 @@ export function listCustodianPgpKeys(plan: RotationPlan): readonly (PgpPublicKey
 }
 
 /** Returns each custodian's latest proof of decrypting a share of this attempt. */
-export function getDecryptionProofs(
-  attempt: RotationAttempt,
-): ReadonlyMap<string, RecordedShareDecryption> {
+export function getDecryptionProofs(attempt: RotationAttempt): ReadonlyMap<string, RecordedShareDecryption> {
   return readRecordedShareDecryptions(attempt.events);
 }
 

@@ -138,7 +138,8 @@ export function warnRotationOutcomeUnknown(
 /** Repairs the cluster and returns the valid set of shares. Records each intermediate result. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
   const opened = { without: 0 };
-  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => unsealForElection(run, plan, opened));
+  const leading: RunOnActiveNode = (work) =>
+    runWhenLeaderElected(run, work, () => unsealForElection(run, plan, opened));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
   const look = async (): Promise<OldOrNewSharesVerdict> => {
@@ -191,7 +192,11 @@ async function resubmitNewShares(
  * Unseals peers when too few are unsealed to elect a leader, and reports whether any was unsealed. Tries the new shares
  * first, because their custodians are present.
  */
-async function unsealForElection(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
+async function unsealForElection(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  opened: { without: number },
+): Promise<boolean> {
   if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
     run.people.say(
       '!!  The peers unseal, but exit as soon as they become active: the root key was only partly written.',

@@ -60,7 +60,10 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
  * Returns the reason why a drill cannot show that the old shares are invalid, or undefined if it can. A drill takes
  * exactly the new threshold of shares.
  */
-function explainSkippedDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
+function explainSkippedDrill(
+  roster: Roster | undefined,
+  { threshold }: Pick<RotationPlan, 'threshold'>,
+): string | undefined {
   if (roster === undefined) return undefined;
   if (countShares(roster) < threshold) {
     return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;

@@ -91,7 +91,11 @@ async function promptToStartServers(run: CeremonyContext): Promise<void> {
 }
 
 /** Submits one set of shares, and returns the names of the peers that it unsealed. */
-async function tryShareSet(run: CeremonyContext, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
+async function tryShareSet(
+  run: CeremonyContext,
+  sealed: readonly SealedPeer[],
+  set: ShareSet,
+): Promise<readonly string[]> {
   const refused: CeremonyContext['people']['refused'] = (error) =>
     error.code === 'shares-wrong' ? Promise.reject(error) : run.people.refused(error);
   try {

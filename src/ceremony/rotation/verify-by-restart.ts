@@ -48,7 +48,9 @@ export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
 
 /** Reports whether the record shows that the new key of the current attempt was verified. */
 export function isNewKeyVerified(run: CeremonyContext): boolean {
-  return findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], NEW_KEY_VERIFIED_CHECK).some(({ ok }) => ok);
+  return findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], NEW_KEY_VERIFIED_CHECK).some(
+    ({ ok }) => ok,
+  );
 }
 
 /** Records that the new key was verified. */

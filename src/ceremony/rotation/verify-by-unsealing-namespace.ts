@@ -52,7 +52,9 @@ async function sealAndUnsealNamespace(run: CeremonyContext, plan: RotationPlan, 
           hint: 'Resume the ceremony when enough custodians are present.',
         });
       }
-      const { opens } = await runShareDrill(withReplayedShares(run, held), plan.purpose, set, { refusalIsAnswer: true });
+      const { opens } = await runShareDrill(withReplayedShares(run, held), plan.purpose, set, {
+        refusalIsAnswer: true,
+      });
       if (!opens) {
         throw new QuorateError('shares-wrong', `the server rejected the new shares, so ${namespace} was not sealed`, {
           hint: 'Do not seal or restart anything, and keep both sets of shares. Resume the ceremony.',

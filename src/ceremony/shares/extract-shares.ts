@@ -95,7 +95,9 @@ function separatorLengthAt(text: Uint8Array, at: number): number {
   if (SEPARATORS.has(first)) return 1;
   // `=` separates NAME=VALUE, but is padding at the end of base64.
   if (first === 0x3d)
-    return second === undefined || second === 0x3d || whitespaceLengthAt(text, at + 1) > 0 || SEPARATORS.has(second) ? 0 : 1;
+    return second === undefined || second === 0x3d || whitespaceLengthAt(text, at + 1) > 0 || SEPARATORS.has(second)
+      ? 0
+      : 1;
   // Typographic quotes, U+2018 to U+201F.
   return first === 0xe2 && second === 0x80 && third >= 0x98 && third <= 0x9f ? 3 : 0;
 }

@@ -72,13 +72,18 @@ function describeMistypedShare(text: Uint8Array, length: number, single: boolean
     if ((length === 66 || length === 64) && first !== undefined) {
       return [`character ${first + 1} of ${length} is not hexadecimal`, LOOK_ALIKE_HINT];
     }
-    return [`the input has ${length} hexadecimal characters, but a share has ${single ? '64' : '66'}`, SHARE_LENGTH_HINT];
+    return [
+      `the input has ${length} hexadecimal characters, but a share has ${single ? '64' : '66'}`,
+      SHARE_LENGTH_HINT,
+    ];
   }
   if (length === 44) {
     const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
     if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, LOOK_ALIKE_HINT];
     if (text[43] === 0x3d)
-      return single ? ['character 43 of 44 is not valid base64 in that position', LOOK_ALIKE_HINT] : describeMissingCoordinate();
+      return single
+        ? ['character 43 of 44 is not valid base64 in that position', LOOK_ALIKE_HINT]
+        : describeMissingCoordinate();
   }
   return [
     `the input has ${length} characters, but a share has ${single ? '64' : '66'} in hexadecimal or 44 in base64`,

@@ -27,7 +27,9 @@ export function downloadSnapshot<T>(
       });
     };
     const received = await session.inNamespace('').download(readPath('downloadSnapshot'), sink, { signal });
-    const checked = await check(readFileChunks(path)).catch((error: unknown) => diagnoseIncompleteSnapshot(session, error));
+    const checked = await check(readFileChunks(path)).catch((error: unknown) =>
+      diagnoseIncompleteSnapshot(session, error),
+    );
     return { ...received, checked };
   });
 }

@@ -50,7 +50,14 @@ const RECOVERY_KEY = 'core/recovery-key';
 const WRITTEN_ONCE = ['core/cluster/local/info', 'sys/token/salt', 'core/wrapping/jwtkey'];
 /** Vault calls it `core/master`. */
 const OPENBAO_ROOT_KEY = 'core/root-key';
-const INSPECTED_ENTRIES = new Set([SEAL_CONFIG, RECOVERY_CONFIG, STORED_KEYS, RECOVERY_KEY, OPENBAO_ROOT_KEY, ...WRITTEN_ONCE]);
+const INSPECTED_ENTRIES = new Set([
+  SEAL_CONFIG,
+  RECOVERY_CONFIG,
+  STORED_KEYS,
+  RECOVERY_KEY,
+  OPENBAO_ROOT_KEY,
+  ...WRITTEN_ONCE,
+]);
 
 const count = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(255));
 const sealConfig = v.pipe(

@@ -5,7 +5,7 @@ import type {
   ShareSubmissionResponse,
   QuorumOperation,
   ShareSubmissionProgress,
-} from '../quorum/quorum-operation-types.ts';
+} from '../quorum/share-submission-types.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 
 /** The fields of a seal status that matter for an unseal. */

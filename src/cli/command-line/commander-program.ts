@@ -50,7 +50,11 @@ export function buildCommanderProgram(
   return program;
 }
 
-function addSubcommands(parent: Program, table: Readonly<Record<string, CommandTableEntry>>, reader: ParserHooks): void {
+function addSubcommands(
+  parent: Program,
+  table: Readonly<Record<string, CommandTableEntry>>,
+  reader: ParserHooks,
+): void {
   for (const [name, { summary, group }] of Object.entries(table)) {
     const verb = parent.command(name).description(summary).commandsGroup('Commands:');
     if (group !== undefined) verb.helpGroup(`${group}:`);

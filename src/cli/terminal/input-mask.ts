@@ -17,10 +17,7 @@ type SafePrefixMeasure = (text: string) => number;
 const MIN_PREFIX_LENGTH = 3;
 
 /** Returns the function that measures how much of an answer is safe to show, given the expected input. */
-export function createSafePrefixMeasure(
-  expected: ExpectedPromptInput,
-  env: ShellVariables = {},
-): SafePrefixMeasure {
+export function createSafePrefixMeasure(expected: ExpectedPromptInput, env: ShellVariables = {}): SafePrefixMeasure {
   if (expected === 'words') return measurePlainWords;
   if ('path' in expected) return createShellPathMeasure(expected.path, env);
   const fits =

@@ -58,7 +58,9 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
       else stdout.write(format === 'yaml' ? `---\n${toYaml(value)}` : `${JSON.stringify(value)}\n`);
     },
     progress: (title, work, { terminalOnly = false } = {}) =>
-      spinning ? runWithSpinner(stderr, title, work) : runWithPlainProgress(terminalOnly ? () => undefined : say, title, work),
+      spinning
+        ? runWithSpinner(stderr, title, work)
+        : runWithPlainProgress(terminalOnly ? () => undefined : say, title, work),
   };
 }
 

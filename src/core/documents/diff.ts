@@ -53,10 +53,9 @@ const formatAddedLine = (line: string): string => `+ ${line}`;
 export function valueMatchesReadBack(written: unknown, read: unknown): boolean {
   if (isDeepStrictEqual(written, read)) return true;
   if (isObject(written))
-    return (
-      isObject(read) && Object.entries(written).every(([key, value]) => valueMatchesReadBack(value, read[key]))
-    );
-  if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(toSortedList(written), toSortedList(read));
+    return isObject(read) && Object.entries(written).every(([key, value]) => valueMatchesReadBack(value, read[key]));
+  if (Array.isArray(written) || Array.isArray(read))
+    return isDeepStrictEqual(toSortedList(written), toSortedList(read));
   if (typeof written === 'string' && typeof read === 'number') return parseSeconds(written) === read;
   // Go's duration format: `72h0m0s`.
   if (typeof read === 'string' && /^(?:(?:\d+h)?\d+m)?\d+s$/.test(read) && isPrimitive(written)) {
@@ -81,7 +80,8 @@ export function fieldMatchesReadBack(
   if (LOWERCASED_FIELDS.has(key))
     return valueMatchesReadBack(mapMembers(written, toLowerCase), mapMembers(read, toLowerCase));
   // A rate limit quota's path, which may differ by a trailing slash if it names a mount.
-  if (key === 'path') return valueMatchesReadBack(mapMembers(written, trimTrailingSlash), mapMembers(read, trimTrailingSlash));
+  if (key === 'path')
+    return valueMatchesReadBack(mapMembers(written, trimTrailingSlash), mapMembers(read, trimTrailingSlash));
   const version = key === 'type' ? /^kv-v([12])$/.exec(String(written))?.[1] : undefined;
   if (version !== undefined) return read === 'kv' && valueMatchesReadBack({ version }, fields['options']);
   return valueMatchesReadBack(written, read);
@@ -100,7 +100,9 @@ const toLowerCase = (text: string): string => text.toLowerCase();
 /** Applies `change` to each member of an array or comma-separated string. Returns other values unchanged. */
 function mapMembers(value: unknown, change: (text: string) => string): unknown {
   const list: unknown = typeof value === 'string' ? value.split(',') : value;
-  return Array.isArray(list) ? list.map((one: unknown) => (isPrimitive(one) ? change(String(one).trim()) : one)) : value;
+  return Array.isArray(list)
+    ? list.map((one: unknown) => (isPrimitive(one) ? change(String(one).trim()) : one))
+    : value;
 }
 
 /** Converts an array or comma-separated string to a sorted list. */

@@ -247,7 +247,11 @@ class Parser {
   }
 
   #fail(message: string): never {
-    throw createDocumentError(this.#file, `${describeLookalikeCharacter(this.#text, this.#at)}${message}`, this.#place());
+    throw createDocumentError(
+      this.#file,
+      `${describeLookalikeCharacter(this.#text, this.#at)}${message}`,
+      this.#place(),
+    );
   }
 }
 
@@ -272,7 +276,9 @@ function parseJson(text: string, file: string): HclObject {
   let value: unknown;
   try {
     value = JSON.parse(text, (_key, one: unknown, context?: { readonly source?: string }) =>
-      typeof one === 'number' && /^-?\d+$/.test(context?.source ?? '') ? toNumberIfSafe(BigInt(context?.source ?? '')) : one,
+      typeof one === 'number' && /^-?\d+$/.test(context?.source ?? '')
+        ? toNumberIfSafe(BigInt(context?.source ?? ''))
+        : one,
     );
   } catch {
     // The JSON.parse error quotes the input, so it is dropped.

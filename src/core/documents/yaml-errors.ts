@@ -41,7 +41,8 @@ export function describeSchemaIssue(issue: SchemaIssue): string {
   const subject = typeof last === 'string' ? `${quoteKeyForMessage(last)}: ` : '';
   const isStandard = issue.message.startsWith('Invalid ') && issue.message.endsWith(`eceived ${issue.received}`);
   if (!isStandard) return `${subject}${issue.message}`;
-  const words = EXPECTED_TYPE_MESSAGES[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
+  const words =
+    EXPECTED_TYPE_MESSAGES[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
   return `${subject}${words}${suggestTypeFix(issue)}`;
 }
 
@@ -110,7 +111,10 @@ const KEY = String.raw`(?:^|[{,])[ ]*(?:-[ ]+)*["']?[A-Za-z_][\w.-]*["']?`;
 /** Lookalikes of YAML syntax characters, as produced by word processors, web pages and other keyboard layouts. */
 const LOOKALIKE_RULES: readonly LookalikeRule[] = [
   { pattern: new RegExp(`^ *(${UNICODE_SPACE_SOURCE})`), message: 'is not a regular space: indent with spaces' },
-  { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${UNICODE_SPACE_SOURCE})`), message: 'is not a regular space: replace it with one' },
+  {
+    pattern: new RegExp(`(?:${KEY}:|^ *-) *(${UNICODE_SPACE_SOURCE})`),
+    message: 'is not a regular space: replace it with one',
+  },
   {
     pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`),
     message: 'looks like a colon: replace it with an ASCII colon and a space',

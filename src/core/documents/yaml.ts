@@ -103,7 +103,10 @@ export function renderYaml(value: unknown, options: { readonly comment?: string 
   });
   const body = document
     .toString({ lineWidth: 0 })
-    .replace(new RegExp(DECEPTIVE_CHARACTER, 'gu'), (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+    .replace(
+      new RegExp(DECEPTIVE_CHARACTER, 'gu'),
+      (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    );
   if (options.comment === undefined) return body;
   const comment = options.comment.split('\n').map((line) => `# ${line}`.trimEnd());
   return `${comment.join('\n')}\n${body}`;
@@ -201,7 +204,8 @@ function inspectScalar(
   at: SourcePosition | undefined,
   fault: (message: string, place?: SourcePosition) => void,
 ): void {
-  if (typeof value === 'string' && DECEPTIVE_CHARACTER.test(value)) fault('escaped control characters are not allowed', at);
+  if (typeof value === 'string' && DECEPTIVE_CHARACTER.test(value))
+    fault('escaped control characters are not allowed', at);
   if (typeof value !== 'number') return;
   if (!PLAIN_NUMBER.test(source ?? '')) fault(describeInvalidNumber(source ?? ''), at);
   else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)

@@ -168,7 +168,11 @@ export async function readSecretFile(
   { limit = MAX_SECRET_BYTES, form = 'text', allowsGroupRead = false }: SecretReadOptions = {},
 ): Promise<Secret> {
   const bytes = await readCheckedFile(path, limit, ({ mode }) => {
-    const forbidden = isSystemdCredential(path) ? WORLD_BITS : allowsGroupRead ? GROUP_AND_WORLD_BITS & ~constants.S_IRGRP : GROUP_AND_WORLD_BITS;
+    const forbidden = isSystemdCredential(path)
+      ? WORLD_BITS
+      : allowsGroupRead
+        ? GROUP_AND_WORLD_BITS & ~constants.S_IRGRP
+        : GROUP_AND_WORLD_BITS;
     if ((mode & forbidden) === 0) return;
     throw new QuorateError('file-mode', `${path} can be read by others (mode ${(mode & 0o777).toString(8)})`, {
       hint: `Run chmod 600 ${path}, and treat the secret in it as compromised.`,

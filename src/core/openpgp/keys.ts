@@ -120,7 +120,8 @@ async function assertKeyIsValid(key: Key, now: Date): Promise<void> {
   if (await key.isRevoked(undefined, undefined, now)) throw createUnusableKeyError('it is revoked');
   if (key.getCreationTime() > now) throw createUnusableKeyError('its creation time is in the future; check the clocks');
   const expiry = await key.getExpirationTime();
-  if (expiry instanceof Date && expiry <= now) throw createUnusableKeyError(`it expired on ${expiry.toISOString().slice(0, 10)}`);
+  if (expiry instanceof Date && expiry <= now)
+    throw createUnusableKeyError(`it expired on ${expiry.toISOString().slice(0, 10)}`);
   try {
     await key.verifyPrimaryKey(now);
   } catch {
@@ -154,12 +155,14 @@ async function diagnoseEncryptionKey(key: Key, now: Date): Promise<QuorateError>
   if (flagged.length === 0) return createUnusableKeyError('it can only sign: it has no encryption key');
   for (const subkey of flagged) {
     const { bits } = subkey.getAlgorithmInfo();
-    if (bits !== undefined && bits < MIN_RSA_BITS) return createUnusableKeyError(`its RSA encryption key has ${bits} bits`);
+    if (bits !== undefined && bits < MIN_RSA_BITS)
+      return createUnusableKeyError(`its RSA encryption key has ${bits} bits`);
     const [binding] = subkey.bindingSignatures;
     if (binding !== undefined && (await subkey.isRevoked(binding, subkey.keyPacket, now)))
       return createUnusableKeyError('its encryption key is revoked');
     const expiry = await subkey.getExpirationTime(now);
-    if (expiry === null || (expiry instanceof Date && expiry <= now)) return createUnusableKeyError('its encryption key has expired');
+    if (expiry === null || (expiry instanceof Date && expiry <= now))
+      return createUnusableKeyError('its encryption key has expired');
   }
   return createUnusableKeyError('its encryption key algorithm is not supported');
 }
@@ -171,7 +174,8 @@ function readEncryptionAlgorithm(encryption: Key | Subkey): string {
     return `rsa${bits ?? 0}`;
   }
   const name = algorithm === 'ecdh' && curve !== undefined ? CURVES[curve] : undefined;
-  if (name === undefined) throw createUnusableKeyError(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
+  if (name === undefined)
+    throw createUnusableKeyError(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
   return name;
 }
 

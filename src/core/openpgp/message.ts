@@ -21,10 +21,12 @@ export function decodePgpMessage(input: Uint8Array): Uint8Array {
   if (messages.length > 1) throw new MultipleMessagesError(messages.length);
   if (message !== undefined) return requireEncryptedMessage(decodeBase64OrHex(message.body) ?? throwDamagedMessage());
   if (text.includes(BEGIN)) throw createUndecryptableError('the OpenPGP message is truncated: its END line is missing');
-  if (text.includes('-----BEGIN')) throw createUndecryptableError('the input is an armoured block, but not an encrypted OpenPGP message');
+  if (text.includes('-----BEGIN'))
+    throw createUndecryptableError('the input is an armoured block, but not an encrypted OpenPGP message');
   const bytes = decodeBase64OrHex(text);
   // A Kubernetes Secret adds another layer of base64.
-  if (bytes !== undefined) return isBinaryPgp(bytes) || !isText(bytes) ? requireEncryptedMessage(bytes) : decodePgpMessage(bytes);
+  if (bytes !== undefined)
+    return isBinaryPgp(bytes) || !isText(bytes) ? requireEncryptedMessage(bytes) : decodePgpMessage(bytes);
   return extractEmbeddedMessage(text);
 }
 

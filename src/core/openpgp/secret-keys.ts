@@ -20,7 +20,10 @@ export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array,
 export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
   const binaryMessage = decodePgpMessage(input);
   return readMessage({ binaryMessage }).catch(() => {
-    throw createUndecryptableError('the message is damaged', 'Use the original encrypted file, as the ceremony wrote it.');
+    throw createUndecryptableError(
+      'the message is damaged',
+      'Use the original encrypted file, as the ceremony wrote it.',
+    );
   });
 }
 
@@ -79,7 +82,8 @@ function extractKeyBlock(keyFile: Uint8Array): string {
 /** Unlocks a key. The library takes the passphrase only as a string, which cannot be wiped. */
 async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<PrivateKey> {
   if (key.isDecrypted()) return key;
-  if (passphrase === undefined) throw createUndecryptableError('the key file requires a passphrase', 'Enter the passphrase.');
+  if (passphrase === undefined)
+    throw createUndecryptableError('the key file requires a passphrase', 'Enter the passphrase.');
   try {
     return await decryptKey({ privateKey: key, passphrase: passphrase.exposeText() });
   } catch {

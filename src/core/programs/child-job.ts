@@ -82,7 +82,11 @@ export async function startChildJob(request: ChildJobOptions): Promise<ChildJob>
   await new Promise<void>((resolve, reject) => {
     child.once('spawn', resolve);
     child.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'ENOENT' ? createSpawnError(program, 'was not found', 127) : createSpawnError(program, 'cannot be run', 126));
+      reject(
+        error.code === 'ENOENT'
+          ? createSpawnError(program, 'was not found', 127)
+          : createSpawnError(program, 'cannot be run', 126),
+      );
     });
   });
   child.on('error', () => undefined);

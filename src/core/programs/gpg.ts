@@ -67,7 +67,8 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
       });
       try {
         const status = parseStatusLines(result);
-        if (result.status !== 0 || !status.some(([word]) => word === 'DECRYPTION_OKAY')) throw createDecryptionError(status);
+        if (result.status !== 0 || !status.some(([word]) => word === 'DECRYPTION_OKAY'))
+          throw createDecryptionError(status);
         return new Secret(result.stdout);
       } finally {
         result.stdout.fill(0);

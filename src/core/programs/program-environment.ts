@@ -31,7 +31,8 @@ export function buildProgramEnvironment(
     result[name] = value;
   }
   for (const [name, value] of Object.entries(env)) {
-    const isVariable = name.startsWith(SAVED_VARIABLE_PREFIX) && ![UMASK, DESCRIPTORS, DROPPED_VARIABLES].includes(name);
+    const isVariable =
+      name.startsWith(SAVED_VARIABLE_PREFIX) && ![UMASK, DESCRIPTORS, DROPPED_VARIABLES].includes(name);
     if (value !== undefined && isVariable) result[name.slice(SAVED_VARIABLE_PREFIX.length)] = value;
   }
   return result;

@@ -150,7 +150,9 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
       settle(() => {
         if (failure !== undefined) reject(failure);
         else if (status === null)
-          reject(createFailedError(name, `was terminated by ${signal ?? 'a signal'} from outside quorate`, request.hint));
+          reject(
+            createFailedError(name, `was terminated by ${signal ?? 'a signal'} from outside quorate`, request.hint),
+          );
         else if (!isAcceptedStatus(request.statuses, status))
           reject(createFailedError(name, `failed with status ${status}`, request.hint));
         else resolve({ status, stdout: output.bytes(), stderr: decodeStderr(errors) });
@@ -169,7 +171,11 @@ function spawnProgram(request: SubprocessRequest, env: Record<string, string>): 
     });
   } catch {
     // Node's error would quote the invalid argument (one that contains a NUL).
-    throw createFailedError(request.program, 'could not be started: an argument contains a NUL byte or is too long', request.hint);
+    throw createFailedError(
+      request.program,
+      'could not be started: an argument contains a NUL byte or is too long',
+      request.hint,
+    );
   }
 }
 

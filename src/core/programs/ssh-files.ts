@@ -77,7 +77,8 @@ async function readCleanedText(path: string, clean: (text: string) => string): P
   const bytes = await readFileWithLimit(path).catch(() => undefined);
   const utf8 = bytes === undefined ? undefined : tryDecodeUtf8(bytes);
   try {
-    if (bytes === undefined || utf8 === undefined || PRIVATE_KEY_MARKERS.some((word) => utf8.includes(word))) return undefined;
+    if (bytes === undefined || utf8 === undefined || PRIVATE_KEY_MARKERS.some((word) => utf8.includes(word)))
+      return undefined;
     const text = clean(utf8.toString());
     return Buffer.from(text).equals(bytes) ? undefined : text;
   } finally {

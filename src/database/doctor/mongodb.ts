@@ -44,11 +44,16 @@ export async function checkMongodbPrivileges(
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
   if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
-  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add read.`));
+  if (!reads)
+    findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add read.`));
   if (expectation === 'read-only' && writes)
-    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} grant only read.`));
+    findings.push(
+      errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} grant only read.`),
+    );
   if (expectation !== 'read-only' && !writes)
-    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add readWrite.`));
+    findings.push(
+      errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add readWrite.`),
+    );
   if (expectation !== 'migration' && changes)
     findings.push(
       errorFinding(

@@ -90,7 +90,11 @@ async function checkDefiners(
   const rows = await session.query(
     `SELECT * FROM (${DEFINER_OBJECTS_SQL}) AS d WHERE place NOT IN ('sys', 'mysql') ORDER BY 1, 2, 3`,
   );
-  if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(getAccountUserName(String(row['definer']))))) {
+  if (
+    !isAdmin &&
+    keepsDefiners &&
+    rows.some((row) => pattern?.regexp.test(getAccountUserName(String(row['definer']))))
+  ) {
     const text =
       'a dynamic database user is the definer of some views, routines, triggers or events; only an administrator can check whether that user still exists';
     return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];

@@ -118,7 +118,12 @@ export async function findDynamicUsers(
     const locked = engine === 'mysql' && (await isLocked(session, name, host));
     // A locked definer is kept on purpose: its objects would fail without it.
     if (locked && definers.has(`${name}@${host}`)) continue;
-    users.push({ name, made: Number(made), hasSession: isSqlTrue(row['busy']), canLogIn: isSqlTrue(row['opens']) && !locked });
+    users.push({
+      name,
+      made: Number(made),
+      hasSession: isSqlTrue(row['busy']),
+      canLogIn: isSqlTrue(row['opens']) && !locked,
+    });
   }
   return users;
 }
@@ -140,7 +145,7 @@ const MIN_ORPHAN_AGE_SECONDS = 120;
  * The window in seconds for matching a lease to a user. A lease is issued just after its SQL starts, and the active
  * nodes' clocks may differ.
  */
-const [EARLIER, LATER] = [5, 60];
+const [LEASE_BEFORE_USER_SECONDS, LEASE_AFTER_USER_SECONDS] = [5, 60];
 
 /**
  * Returns the users for which no lease was issued around the timestamp in their name. It may miss an orphan created in
@@ -155,7 +160,8 @@ export function filterOrphanedUsers(
   const issued = leases.map((one) => Date.parse(one.issued) / 1000);
   return users.filter(
     ({ made }) =>
-      now - made > MIN_ORPHAN_AGE_SECONDS && !issued.some((at) => at >= made - EARLIER && at <= made + LATER),
+      now - made > MIN_ORPHAN_AGE_SECONDS &&
+      !issued.some((at) => at >= made - LEASE_BEFORE_USER_SECONDS && at <= made + LEASE_AFTER_USER_SECONDS),
   );
 }
 

@@ -138,7 +138,11 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warningFinding(createNamedCheckId('new-tables', place), text, buildDefaultPrivilegesSql(owner, place, readers));
+    return warningFinding(
+      createNamedCheckId('new-tables', place),
+      text,
+      buildDefaultPrivilegesSql(owner, place, readers),
+    );
   });
 }
 
@@ -163,7 +167,11 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
-    return warningFinding(createNamedCheckId('new-tables', place), text, buildDefaultPrivilegesSql(owner, place, quote(reader)));
+    return warningFinding(
+      createNamedCheckId('new-tables', place),
+      text,
+      buildDefaultPrivilegesSql(owner, place, quote(reader)),
+    );
   });
 }
 
@@ -233,6 +241,7 @@ export async function checkRevocationOfTableOwner(
   }
 }
 
-const TABLE_OWNER_PROBLEM = 'a user that owns a table cannot be revoked: it stays in the database, and its lease gets stuck';
+const TABLE_OWNER_PROBLEM =
+  'a user that owns a table cannot be revoked: it stays in the database, and its lease gets stuck';
 const TABLE_OWNER_FIX =
   'The revocation statements of the role need REASSIGN OWNED BY and DROP OWNED BY before DROP ROLE, like those of quorate db setup.';

@@ -199,7 +199,9 @@ export function evaluateSqlPrivileges(
     );
   }
   if (expectation === 'read-only' && writes.length > 0) {
-    findings.push(errorFinding('write', `the role should be read-only, but can write to ${formatNameList(writes)}`, FIX_WRITE));
+    findings.push(
+      errorFinding('write', `the role should be read-only, but can write to ${formatNameList(writes)}`, FIX_WRITE),
+    );
   }
   if (expectation === 'read-write' && writes.length === 0) {
     findings.push(

@@ -69,9 +69,12 @@ export async function checkRedisPrivileges(
   );
   const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
   if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
-  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add +@read.`));
+  if (!reads)
+    findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
-    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} remove +@write.`));
+    findings.push(
+      errorFinding('write', 'the role should be read-only, but can write', `${FIX_PREFIX} remove +@write.`),
+    );
   }
   if (expectation !== 'read-only' && !writes) {
     findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add +@write.`));

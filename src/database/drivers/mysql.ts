@@ -45,7 +45,9 @@ export async function openMysql(
       password: password.exposeText(),
       ...(target.database === '' ? {} : { database: target.database }),
       ...(ssl === undefined ? {} : { ssl: sslOptions(ssl, target) }),
-      ...(target.tls === 'verify-full' && isIP(target.host) !== 0 ? { stream: () => connectSocketWithHost(target) } : {}),
+      ...(target.tls === 'verify-full' && isIP(target.host) !== 0
+        ? { stream: () => connectSocketWithHost(target) }
+        : {}),
       connectTimeout: timeout,
       // Otherwise the driver generates its parsers with `new Function`.
       disableEval: true,

@@ -115,9 +115,11 @@ function isTlsUnsupportedError(error: unknown): boolean {
   return error instanceof Error && error.message.includes('does not support SSL');
 }
 
-const CLIENT_CERT_MODE_HINT = 'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
+const CLIENT_CERT_MODE_HINT =
+  'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
 
-const createErrorFactory = (target: DatabaseAddress): DatabaseErrorFactory => new DatabaseErrorFactory('PostgreSQL', target);
+const createErrorFactory = (target: DatabaseAddress): DatabaseErrorFactory =>
+  new DatabaseErrorFactory('PostgreSQL', target);
 
 function translateError(error: unknown, target: DatabaseAddress): QuorateError {
   const errors = createErrorFactory(target);

@@ -45,7 +45,9 @@ const UNTRUSTED_TEXT = /self.signed certificate|unable to (?:get (?:local )?issu
 
 export function isUntrustedCaError(error: unknown): boolean {
   const { code, message } = (error ?? {}) as { readonly code?: unknown; readonly message?: unknown };
-  return UNTRUSTED_CA_CODES.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)));
+  return (
+    UNTRUSTED_CA_CODES.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)))
+  );
 }
 
 /** Reports whether the certificate is from a trusted CA, but for a different host name. */

@@ -237,7 +237,10 @@ async function verifyVaultCanIssue({ caller, connection, role, signal }: RotateR
   await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT_MS });
 }
 
-async function testOldPassword({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
+async function testOldPassword({
+  old,
+  connection,
+}: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
   if (old === undefined) return undefined;
   return (await testDatabaseLogin(() => old.databases.open(old.target, connection.username, old.password))).login;
 }

@@ -55,7 +55,9 @@ export async function connectAsSecondAdmin(
   { target, user, password, account }: SecondAdminRequest,
 ): Promise<SecondDatabaseAdmin> {
   if (user === account)
-    throw unsuitableAccountError(`--second-admin must name another user: ${user} is the account that Vault's connection uses`);
+    throw unsuitableAccountError(
+      `--second-admin must name another user: ${user} is the account that Vault's connection uses`,
+    );
   const session = await databases.open(target, user, password).catch((error: unknown) => {
     if (!isQuorateError(error, 'database-denied')) throw error;
     throw new QuorateError('database-denied', `the second administrator ${user}: ${error.message}`, {
@@ -63,10 +65,15 @@ export async function connectAsSecondAdmin(
     });
   });
   if (target.engine === 'mongodb') return createMongodbAdmin(session, user, account);
-  return target.engine === 'postgresql' ? createPostgresqlAdmin(session, user, account) : createMysqlAdmin(session, user, account);
+  return target.engine === 'postgresql'
+    ? createPostgresqlAdmin(session, user, account)
+    : createMysqlAdmin(session, user, account);
 }
 
-function unsuitableAccountError(what: string, hint = 'Name another database administrator with --second-admin.'): QuorateError {
+function unsuitableAccountError(
+  what: string,
+  hint = 'Name another database administrator with --second-admin.',
+): QuorateError {
   return new QuorateError('database-account-unfit', what, { hint });
 }
 
@@ -98,7 +105,9 @@ function createPostgresqlAdmin(session: DatabaseSession, user: string, account: 
         .query(`ALTER ROLE ${role} CONNECTION LIMIT ${String(Number(row['most']))}`)
         .catch((error: unknown) => {
           if (!isQuorateError(error, 'database-denied')) throw error;
-          throw unsuitableAccountError(`${user} may not alter ${account}, so could not reset its password if it is lost`);
+          throw unsuitableAccountError(
+            `${user} may not alter ${account}, so could not reset its password if it is lost`,
+          );
         });
     },
     async sessions() {
@@ -140,7 +149,9 @@ function createMysqlAdmin(session: DatabaseSession, user: string, account: strin
     async check() {
       const there = await hosts().catch((error: unknown) => {
         if (!isQuorateError(error, 'database-denied')) throw error;
-        throw unsuitableAccountError(`${user} may not read mysql.user, which is needed to check the account ${account}`);
+        throw unsuitableAccountError(
+          `${user} may not read mysql.user, which is needed to check the account ${account}`,
+        );
       });
       if (there.length === 0) throw missingAccountError(account);
       const { own, supers } = await readMysqlGrants(session);

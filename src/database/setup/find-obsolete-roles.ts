@@ -42,7 +42,11 @@ export async function findObsoleteDatabaseResources(
   return [...logins, ...roles];
 }
 
-async function listRolesCreatedBySetup(session: PeerSession, setup: DatabaseSetup, signal: AbortSignal): Promise<readonly string[]> {
+async function listRolesCreatedBySetup(
+  session: PeerSession,
+  setup: DatabaseSetup,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
   const made: string[] = [];
   for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
     const role = parseRoleFromPolicyName(name);

@@ -216,7 +216,10 @@ async function choosePinLocation(
   return { kind: 'file', path };
 }
 
-async function renderInstalledPluginStanza(context: CommandContext, folder: string | undefined): Promise<readonly string[]> {
+async function renderInstalledPluginStanza(
+  context: CommandContext,
+  folder: string | undefined,
+): Promise<readonly string[]> {
   if (folder === undefined) {
     throw new QuorateError('usage', '--plugin-dir DIR is required', {
       hint: 'OpenBao 2.7 and later needs a plugin for PKCS#11. Install it with quorate hsm plugin install --dir DIR.',

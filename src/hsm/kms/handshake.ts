@@ -22,7 +22,9 @@ interface PluginLaunch {
 type LaunchRefusal = { readonly refusal: string };
 
 /** Reads the environment variables with which the server launched this process. */
-export function readPluginLaunchVariables(env: Readonly<Record<string, string | undefined>>): PluginLaunch | LaunchRefusal {
+export function readPluginLaunchVariables(
+  env: Readonly<Record<string, string | undefined>>,
+): PluginLaunch | LaunchRefusal {
   if (env[PLUGIN_MAGIC_COOKIE.name] !== PLUGIN_MAGIC_COOKIE.value) {
     return {
       refusal:

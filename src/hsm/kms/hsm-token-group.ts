@@ -17,7 +17,7 @@ interface TokenFailure {
 export type HsmTokenCallResult<T> = HsmTokenCallSuccess<T> | TokenFailure;
 
 /** The first and longest delay between probes of an unavailable HSM token, in milliseconds. It doubles each time. */
-const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
+const [FIRST_PROBE_DELAY_MS, MAX_PROBE_DELAY_MS] = [1_000, 60_000];
 
 interface TokenOutage {
   readonly failed: TokenFailure;
@@ -100,7 +100,7 @@ export class HsmTokenGroup {
         this.#isThere(token);
         this.#watch.refused(token.name, message);
       } else {
-        this.#away.set(token, { pause: FIRST_PAUSE, ...this.#away.get(token), failed });
+        this.#away.set(token, { pause: FIRST_PROBE_DELAY_MS, ...this.#away.get(token), failed });
         this.#watch.failed(token.name, message);
       }
       return failed;
@@ -119,7 +119,7 @@ export class HsmTokenGroup {
         const still = this.#away.get(token);
         if (still === undefined || this.#closed) return;
         delete still.timer;
-        still.pause = Math.min(still.pause * 2, LONGEST_PAUSE);
+        still.pause = Math.min(still.pause * 2, MAX_PROBE_DELAY_MS);
         this.#lookFor(token, still);
       });
     }, absence.pause).unref();

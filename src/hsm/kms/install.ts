@@ -108,9 +108,14 @@ async function runSelfTest(path: string, node: string): Promise<void> {
     throw describeUnwritable(dirname(path));
   });
   const verdict = await new Promise<string>((resolve) => {
-    execFile(path, [PKCS11_SELF_TEST_ARGUMENT, scratch], { env: {}, timeout: SELF_TEST_TIMEOUT_MS }, (error, stdout) => {
-      resolve(error === null ? stdout : '');
-    });
+    execFile(
+      path,
+      [PKCS11_SELF_TEST_ARGUMENT, scratch],
+      { env: {}, timeout: SELF_TEST_TIMEOUT_MS },
+      (error, stdout) => {
+        resolve(error === null ? stdout : '');
+      },
+    );
   }).finally(() => rm(scratch, { recursive: true, force: true }));
   if (verdict === PKCS11_SELF_TEST_RESULTS.loaded) return;
   if (verdict === PKCS11_SELF_TEST_RESULTS.refused) {

@@ -44,7 +44,7 @@ export const writeToServerLog: PluginLogger = (level, text, fields) => {
 const STDERR = 2;
 const FORWARD_INTERVAL_MS = 1_000;
 /** Limits per forwarding interval, so that a library that traces its calls cannot flood the log. */
-const [BYTES, LINES, CHARACTERS] = [16 << 10, 20, 400];
+const [MAX_FORWARDED_BYTES, MAX_FORWARDED_LINES, MAX_LINE_CHARACTERS] = [16 << 10, 20, 400];
 
 /**
  * Forwards the output of vendors' libraries to the server's log, in the format that the server displays. Drops lines
@@ -60,7 +60,7 @@ export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: ()
   const forward = (): void => {
     const { size } = fstatSync(STDERR);
     if (size === 0) return;
-    const bytes = Buffer.alloc(Math.min(size, BYTES));
+    const bytes = Buffer.alloc(Math.min(size, MAX_FORWARDED_BYTES));
     readSync(STDERR, bytes, 0, bytes.length, 0);
     ftruncateSync(STDERR, 0);
     const held = pins();
@@ -68,11 +68,12 @@ export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: ()
       .toString()
       .split('\n')
       .filter((line) => line.trim() !== '');
-    for (const line of lines.slice(0, LINES)) {
+    for (const line of lines.slice(0, MAX_FORWARDED_LINES)) {
       if (!held.some((pin) => containsPin(line, pin)))
-        log('info', `from a PKCS#11 library: ${line.slice(0, CHARACTERS)}`);
+        log('info', `from a PKCS#11 library: ${line.slice(0, MAX_LINE_CHARACTERS)}`);
     }
-    if (lines.length > LINES || size > BYTES) log('info', 'from a PKCS#11 library: more lines, which were left out');
+    if (lines.length > MAX_FORWARDED_LINES || size > MAX_FORWARDED_BYTES)
+      log('info', 'from a PKCS#11 library: more lines, which were left out');
     bytes.fill(0);
     for (const pin of held) pin.wipe();
   };

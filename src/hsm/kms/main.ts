@@ -1,7 +1,12 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
 import { writeToServerLog } from './log.ts';
-import { PKCS11_SELF_TEST_RESULTS, PKCS11_SELF_TEST_ARGUMENT, PluginBundle, type PluginBundleLayout } from './plugin-bundle.ts';
+import {
+  PKCS11_SELF_TEST_RESULTS,
+  PKCS11_SELF_TEST_ARGUMENT,
+  PluginBundle,
+  type PluginBundleLayout,
+} from './plugin-bundle.ts';
 import { runPlugin } from './plugin.ts';
 
 /*

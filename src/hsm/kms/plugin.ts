@@ -22,7 +22,7 @@ const SERVER_LOG_DESCRIPTOR = 3;
  * The shutdown poll interval in milliseconds, and the poll limit. The server waits 2 s after Shutdown before it kills
  * the plugin; the response to Shutdown is sent during the first interval.
  */
-const [FAREWELL, LOOKS] = [50, 20];
+const [SHUTDOWN_POLL_INTERVAL_MS, MAX_SHUTDOWN_POLLS] = [50, 20];
 
 /**
  * Runs the plugin until the server shuts it down or exits. Resolves once the handshake is written.
@@ -43,7 +43,9 @@ export async function runPlugin(
   const folder = createSocketFolder(launch.socketParent);
   setLogDescriptor(SERVER_LOG_DESCRIPTOR);
   const pins = new Set<PinSource>();
-  const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () => readAvailablePins(pins, env));
+  const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () =>
+    readAvailablePins(pins, env),
+  );
   const end = (): void => {
     forward();
     folder.remove();
@@ -77,15 +79,15 @@ export async function runPlugin(
   const watch = watchParent(end, parent);
   // The server logs an exit by SIGKILL as an error, so it is used only if the process does not exit otherwise.
   async function leave(): Promise<void> {
-    for (let look = 0; look < LOOKS && (look === 0 || readWorkerThreadState() === 'some'); look += 1)
-      await sleep(FAREWELL);
+    for (let look = 0; look < MAX_SHUTDOWN_POLLS && (look === 0 || readWorkerThreadState() === 'some'); look += 1)
+      await sleep(SHUTDOWN_POLL_INTERVAL_MS);
     if (readWorkerThreadState() !== 'none') {
       end();
       return;
     }
     clearInterval(watch);
     server.close();
-    setTimeout(end, FAREWELL * 2).unref();
+    setTimeout(end, SHUTDOWN_POLL_INTERVAL_MS * 2).unref();
   }
   process.on('uncaughtException', (error) => {
     writeToServerLog(
@@ -106,7 +108,10 @@ export async function runPlugin(
 }
 
 /** Returns the PINs that are currently readable. No library has seen the others. */
-function readAvailablePins(sources: Iterable<PinSource>, env: Readonly<Record<string, string | undefined>>): readonly Secret[] {
+function readAvailablePins(
+  sources: Iterable<PinSource>,
+  env: Readonly<Record<string, string | undefined>>,
+): readonly Secret[] {
   return [...sources].flatMap((source) => {
     try {
       return [readPin(source, env)];

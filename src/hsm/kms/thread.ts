@@ -75,7 +75,10 @@ function handleRequest(token: HsmTokenSession, request: HsmWorkerRequest): HsmWo
   }
 }
 
-function dispatchRequest(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerMethods[HsmWorkerMethodName]['answer'] {
+function dispatchRequest(
+  token: HsmTokenSession,
+  request: HsmWorkerRequest,
+): HsmWorkerMethods[HsmWorkerMethodName]['answer'] {
   switch (request.operation) {
     case 'load':
       token.load();

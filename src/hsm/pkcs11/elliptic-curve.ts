@@ -17,7 +17,8 @@ const OCTET_STRING_HEADER = Uint8Array.of(0x04, POINT_BYTES);
 export function readP256Point(p: Pkcs11js, module: PKCS11, session: Handle, key: Handle): Uint8Array | undefined {
   const value = readAttribute(module, session, key, p.CKA_EC_POINT);
   if (typeof value === 'string') return undefined;
-  const wrapped = value.length === POINT_BYTES + 2 && value[0] === OCTET_STRING_HEADER[0] && value[1] === OCTET_STRING_HEADER[1];
+  const wrapped =
+    value.length === POINT_BYTES + 2 && value[0] === OCTET_STRING_HEADER[0] && value[1] === OCTET_STRING_HEADER[1];
   const point = wrapped ? value.slice(2) : value;
   return point.length === POINT_BYTES && point[0] === 0x04 ? point : undefined;
 }

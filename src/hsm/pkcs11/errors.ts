@@ -112,7 +112,10 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
       words: 'the ciphertext was not encrypted with this key, or was modified',
     },
   ],
-  [toCkrNames('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'), { code: 'hsm-failed', words: 'the HSM token is write-protected' }],
+  [
+    toCkrNames('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'),
+    { code: 'hsm-failed', words: 'the HSM token is write-protected' },
+  ],
   [
     toCkrNames('SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED'),
     {

@@ -137,11 +137,34 @@ export function readAttribute(
 }
 
 /** The attributes common to all keys, and those of each class (PKCS#11 2.40, 4.6 to 4.10). */
-const COMMON_ATTRIBUTES = ['CKA_KEY_TYPE', 'CKA_LABEL', 'CKA_ID', 'CKA_TOKEN', 'CKA_PRIVATE', 'CKA_MODIFIABLE', 'CKA_LOCAL'];
-const NON_PUBLIC_KEY_ATTRIBUTES = ['CKA_SENSITIVE', 'CKA_ALWAYS_SENSITIVE', 'CKA_EXTRACTABLE', 'CKA_NEVER_EXTRACTABLE', 'CKA_DERIVE'];
+const COMMON_ATTRIBUTES = [
+  'CKA_KEY_TYPE',
+  'CKA_LABEL',
+  'CKA_ID',
+  'CKA_TOKEN',
+  'CKA_PRIVATE',
+  'CKA_MODIFIABLE',
+  'CKA_LOCAL',
+];
+const NON_PUBLIC_KEY_ATTRIBUTES = [
+  'CKA_SENSITIVE',
+  'CKA_ALWAYS_SENSITIVE',
+  'CKA_EXTRACTABLE',
+  'CKA_NEVER_EXTRACTABLE',
+  'CKA_DERIVE',
+];
 const ATTRIBUTES_BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
   secret: [
-    ...[...COMMON_ATTRIBUTES, ...NON_PUBLIC_KEY_ATTRIBUTES, 'CKA_ENCRYPT', 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP'],
+    ...[
+      ...COMMON_ATTRIBUTES,
+      ...NON_PUBLIC_KEY_ATTRIBUTES,
+      'CKA_ENCRYPT',
+      'CKA_DECRYPT',
+      'CKA_SIGN',
+      'CKA_VERIFY',
+      'CKA_WRAP',
+      'CKA_UNWRAP',
+    ],
     'CKA_VALUE_LEN',
   ],
   private: [...COMMON_ATTRIBUTES, ...NON_PUBLIC_KEY_ATTRIBUTES, 'CKA_DECRYPT', 'CKA_SIGN', 'CKA_UNWRAP'],

@@ -129,10 +129,7 @@ export async function signAndVerifyRestoreCeremonyRecord(
   const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
     signers.map(async (one) => {
-      await transcript.run(
-        one.name,
-        `quorate ceremony sign ${record} ${buildSignerFlags(directory, one)}`,
-      );
+      await transcript.run(one.name, `quorate ceremony sign ${record} ${buildSignerFlags(directory, one)}`);
       return `${toSignatureFileBaseName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
     }),
   );

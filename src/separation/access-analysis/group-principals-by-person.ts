@@ -155,7 +155,10 @@ function findOwner({ names: own }: IdentityProfile, names: NamesGroupedByPerson)
 }
 
 /** Returns the named owners that match `oneOf`, plus `UNKNOWN_OWNER` if other names can match too. */
-function listPossibleOwners({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: NamesGroupedByPerson): readonly string[] {
+function listPossibleOwners(
+  { oneOf = [], isCalledOtherwise }: IdentityProfile,
+  names: NamesGroupedByPerson,
+): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');

@@ -64,11 +64,7 @@ function buildGlobalName(type: string, issuer: string, name: string): string | u
  * @param isNode whether `quorate.yaml` names it as an MPC node's role. It is then assumed to admit only that node,
  * unless the export shows that it needs no secret id, or which JWT issuers it trusts.
  */
-export function identifyRoleUsers(
-  world: ClusterAccessModel,
-  role: NamespacedRole,
-  isNode: boolean,
-): IdentityProfile {
+export function identifyRoleUsers(world: ClusterAccessModel, role: NamespacedRole, isNode: boolean): IdentityProfile {
   const { type, kind, name, accessor, bound } = role;
   const fixed = [buildLocalName(world, accessor, role.roleId ?? name)];
   const trusts = getTrustedIssuers(world, accessor);
@@ -79,7 +75,8 @@ export function identifyRoleUsers(
   if (kind === 'user') return { names: [...fixed, normalisePersonIdentity(name)], kinds: ['person'], marks: {} };
   // The export does not list the members of a directory's groups.
   if (HUMAN_AUTH_TYPES.has(type)) return { kinds: ['person'], marks: {} };
-  if (type === 'kubernetes') return { kinds: ['job'], marks: { ...buildIssuerConstraints(trusts), ...buildServiceAccountConstraints(bound) } };
+  if (type === 'kubernetes')
+    return { kinds: ['job'], marks: { ...buildIssuerConstraints(trusts), ...buildServiceAccountConstraints(bound) } };
   if (type === 'cert') return buildCertificateProfile(bound);
   return buildClaimsProfile(role, trusts);
 }
@@ -97,7 +94,11 @@ function buildServiceAccountConstraints(bound: NamespacedRole['bound']): LoginCo
 function buildCertificateProfile(bound: NamespacedRole['bound']): IdentityProfile {
   const common = bound['allowed_common_names'] ?? bound['allowed_names'];
   if (common !== undefined) {
-    return { oneOf: common.map(normalisePersonIdentity), kinds: ['person', 'job'], marks: { 'certificate name': common } };
+    return {
+      oneOf: common.map(normalisePersonIdentity),
+      kinds: ['person', 'job'],
+      marks: { 'certificate name': common },
+    };
   }
   const authority = bound['certificate'];
   return { kinds: ['person', 'job'], marks: omitUndefined({ authority }) };

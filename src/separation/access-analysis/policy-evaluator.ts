@@ -279,7 +279,9 @@ export class PolicyEvaluator {
         else there.push({ rule, path });
       }
     }
-    const all = filled.flatMap(({ rules }) => rules.flatMap((rule) => (rule === undefined ? [] : [parseFullRulePath(rule)])));
+    const all = filled.flatMap(({ rules }) =>
+      rules.flatMap((rule) => (rule === undefined ? [] : [parseFullRulePath(rule)])),
+    );
     const findings: EffectivePermission[] = [];
     let isRestricted = false;
     for (const [target, grants] of speaking) {

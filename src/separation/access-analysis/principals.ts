@@ -92,7 +92,10 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
  * @param byNodes the profiles of MPC node logins. Such a token belongs to its node, whatever other names its entity
  * has.
  */
-function listTokenPrincipals(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
+function listTokenPrincipals(
+  world: ClusterAccessModel,
+  byNodes: ReadonlyMap<string, IdentityProfile>,
+): readonly Principal[] {
   const alike = new Map<
     string,
     { readonly credential: SimulatedVaultToken; readonly tokens: ExportedTokenMetadata[] }
@@ -121,9 +124,7 @@ function listTokenPrincipals(world: ClusterAccessModel, byNodes: ReadonlyMap<str
       credentials: [credential],
       whom:
         node ??
-        (owner === undefined
-          ? identifyTokenHolder(world, first?.accessor ?? '')
-          : identifyEntity(world, owner)),
+        (owner === undefined ? identifyTokenHolder(world, first?.accessor ?? '') : identifyEntity(world, owner)),
       fix: `revoke the token: ${getVaultCliName(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
@@ -133,7 +134,10 @@ function listTokenPrincipals(world: ClusterAccessModel, byNodes: ReadonlyMap<str
  * Returns undefined for a disabled entity's token, which the server rejects. Exports omit the tokens of deleted
  * entities.
  */
-function buildTokenCredential(world: ClusterAccessModel, token: ExportedTokenMetadata): SimulatedVaultToken | undefined {
+function buildTokenCredential(
+  world: ClusterAccessModel,
+  token: ExportedTokenMetadata,
+): SimulatedVaultToken | undefined {
   const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;

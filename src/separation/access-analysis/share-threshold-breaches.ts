@@ -46,7 +46,13 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
     const what = `${person.name} can overwrite or destroy ${found.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
     return {
       person,
-      breach: { code: 'destroy-threshold', wallet: name, who: person.name, what, ...buildBreachEvidence(found) } as const,
+      breach: {
+        code: 'destroy-threshold',
+        wallet: name,
+        who: person.name,
+        what,
+        ...buildBreachEvidence(found),
+      } as const,
     };
   });
   return { breaches: [...read, ...harmed], isWhole: readers.isWhole && harmers.isWhole };
@@ -101,7 +107,9 @@ function findShortestPaths(
   return [...best.values()];
 }
 
-function buildBreachEvidence(found: readonly PrincipalPath[]): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
+function buildBreachEvidence(
+  found: readonly PrincipalPath[],
+): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
   const changes = suggestFixes(found);
   return {
     nodes: found.map(({ way }) => way.node),

@@ -135,10 +135,11 @@ export function listEntityLoginTokens(
     }
     // Without a matching role, the entity may still be able to log in through this auth method.
     if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
-    const isListed = world.rolesAt(accessor).some((role) => equalsIgnoringCase(getRoleEntityAliasName(role) ?? '', name));
+    const isListed = world
+      .rolesAt(accessor)
+      .some((role) => equalsIgnoringCase(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listBaseEntityTokens(known))
-        found.set(judge.searchKey(credential), credential);
+      for (const credential of listBaseEntityTokens(known)) found.set(judge.searchKey(credential), credential);
   }
   return [...found.values()];
 }

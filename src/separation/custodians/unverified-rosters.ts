@@ -10,9 +10,7 @@ export function findUnverifiedRosters(
 ): readonly ShareSeparationCoverageGap[] {
   const doubts: ShareSeparationCoverageGap[] = [];
   const known = new Set(custodians.map(formatSealName));
-  for (const seal of new Set(
-    wallets.flatMap(({ nodes }) => nodes.map((node) => findSealForNode(node, worlds))),
-  )) {
+  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSealForNode(node, worlds))))) {
     if (known.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
     doubts.push({

@@ -84,7 +84,8 @@ function parsePathRules(
   value: HclValue,
   line: number | undefined,
 ): readonly ParsedPolicyRule[] {
-  if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => parsePathRules(name, labels, one, line));
+  if (Array.isArray(value))
+    return (value as readonly HclValue[]).flatMap((one) => parsePathRules(name, labels, one, line));
   if (!isHclObject(value) || labels.length > 1)
     throw invalidPolicyError(name, 'a path rule needs exactly one path and a block', line);
   const [path] = labels;
@@ -94,7 +95,8 @@ function parsePathRules(
 
 function readRule(name: string, path: string, body: HclObject, line: number | undefined): ParsedPolicyRule {
   const unknown = body.entries.find(({ keys }) => !RULE_KEYS.has(keys[0] ?? ''));
-  if (unknown !== undefined) throw invalidPolicyError(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
+  if (unknown !== undefined)
+    throw invalidPolicyError(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
   if (path.includes('+*')) throw invalidPolicyError(name, '+* is not allowed in a path', line);
   const words = [
     ...body.entries
@@ -118,7 +120,9 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
     : ['allowed_parameters', 'denied_parameters'].map((key) => parseParameterConstraints(name, body, key));
   const required = denies
     ? []
-    : body.entries.filter(({ keys }) => keys[0] === 'required_parameters').flatMap((entry) => parseStringList(name, entry));
+    : body.entries
+        .filter(({ keys }) => keys[0] === 'required_parameters')
+        .flatMap((entry) => parseStringList(name, entry));
   const expires = parseExpiration(name, body);
   return {
     path: path.startsWith('/') ? path.slice(1) : path,
@@ -156,7 +160,8 @@ function parseParameterConstraints(name: string, body: HclObject, key: string): 
     } else if (isHclObject(value)) {
       for (const entry of value.entries) {
         const [parameter = '', ...more] = entry.keys;
-        if (more.length > 0) throw invalidPolicyError(name, 'a parameter constraint needs a list of values', entry.line ?? line);
+        if (more.length > 0)
+          throw invalidPolicyError(name, 'a parameter constraint needs a list of values', entry.line ?? line);
         found.set(
           parameter.toLowerCase(),
           Array.isArray(entry.value) ? (entry.value as readonly HclValue[]) : [entry.value],
@@ -177,7 +182,8 @@ function parseExpiration(name: string, body: HclObject): number | undefined {
   if (entry === undefined || entry.value === '') return undefined;
   const { value } = entry;
   const time = typeof value === 'number' ? value * 1000 : typeof value === 'string' ? Date.parse(value) : NaN;
-  if (Number.isNaN(time)) throw invalidPolicyError(name, 'expiration must be a time such as 2027-01-12T10:00:00Z', entry.line);
+  if (Number.isNaN(time))
+    throw invalidPolicyError(name, 'expiration must be a time such as 2027-01-12T10:00:00Z', entry.line);
   return time;
 }
 

@@ -67,7 +67,10 @@ export function renderRuleTemplate(
  * Replaces unknown values with wildcards: one segment, or a prefix match if slashes are allowed or the value is part of
  * a segment. A `deny` rule is dropped, because a holder who can have any value can evade it.
  */
-function expandUnknownValues(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions): NamespacedPolicyRule | undefined {
+function expandUnknownValues(
+  rule: NamespacedPolicyRule,
+  allow: PolicyTemplateOptions,
+): NamespacedPolicyRule | undefined {
   const at = rule.path.indexOf(ANY_VALUE_MARKER);
   if (at < 0) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;

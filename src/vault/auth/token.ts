@@ -84,7 +84,8 @@ async function findExistingToken(
   const given = readVaultVariable(env, 'TOKEN');
   if (given !== undefined) return Secret.fromText(given);
   const helper = await findTokenHelper(env, home);
-  const found = helper === undefined ? await readDefaultTokenFile(env, home) : await runTokenHelper(helper, env, signal);
+  const found =
+    helper === undefined ? await readDefaultTokenFile(env, home) : await runTokenHelper(helper, env, signal);
   return found !== undefined && found.length > 0 ? found : undefined;
 }
 

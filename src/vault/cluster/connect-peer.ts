@@ -179,7 +179,8 @@ async function initialise(
     // Keep a complete response even if its format is unknown: it may be the only copy of the shares.
     const kept = seen.raw !== undefined && isQuorateError(error, 'server-response');
     // A redirect is a complete response, and means that the server was not initialised.
-    if (!kept) throw seen.sent && !isQuorateError(error, 'server-redirect') ? initResponseLostError(name, error) : error;
+    if (!kept)
+      throw seen.sent && !isQuorateError(error, 'server-redirect') ? initResponseLostError(name, error) : error;
   }
   const { raw } = seen;
   if (reply !== undefined && reply.status !== 200) {
@@ -229,7 +230,12 @@ function initResponseLostError(name: string, error?: unknown): QuorateError {
 
 // Texts observed on OpenBao 2.7.2 and Vault 1.14.0; both put the cause of a failed unsealing into an error line.
 const INVALID_SHARE_MESSAGES = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
-const WRONG_SHARES_MESSAGES = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
+const WRONG_SHARES_MESSAGES = [
+  'message authentication failed',
+  'failed to compute combined key',
+  'invalid key',
+  'unseal failed',
+];
 
 /**
  * Maps a failed unseal response to `not-initialised`, `share-invalid`, `shares-wrong`, an `AutoUnsealError`, or as

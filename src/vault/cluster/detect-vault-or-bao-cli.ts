@@ -36,7 +36,8 @@ function guessServerProduct(): ServerProduct {
 }
 
 /** The name of the command-line client, for a hint. */
-export const getVaultCliName = (flavour = guessServerProduct()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
+export const getVaultCliName = (flavour = guessServerProduct()): 'bao' | 'vault' =>
+  flavour === 'vault' ? 'vault' : 'bao';
 
 /** The name of one of that client's variables, such as `VAULT_CACERT`; quorate reads both spellings. */
 export const getVaultEnvVariableName = (suffix: string): string => `${getVaultCliName().toUpperCase()}_${suffix}`;

@@ -180,7 +180,8 @@ function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promi
       return server.certificate;
     },
     sealStatus,
-    initialise: (request, options) => createSealableNamespace({ name, namespace, child, fromRoot, ask }, request, options),
+    initialise: (request, options) =>
+      createSealableNamespace({ name, namespace, child, fromRoot, ask }, request, options),
     unseal: (share, options = {}) => unsealCall({ key: share }, options),
     resetUnseal: (options) => unsealCall({ reset: true }, options),
     session: (inside) => ({ ...server.session(inside).inNamespace(namespace), peer }),

@@ -194,7 +194,8 @@ export function toConnectionError(name: string, error: unknown, proxy?: ForwardP
   const code = readSystemErrorCode(error);
   const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
-  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE_ERROR_OPTIONS);
+  if (code === 'ETIMEDOUT')
+    return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE_ERROR_OPTIONS);
   if (code.startsWith('HPE_')) {
     return new QuorateError('server-response', `${name} did not send a valid HTTP response (${code})`, {
       hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server, and whether it needs https.',

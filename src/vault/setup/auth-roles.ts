@@ -56,7 +56,11 @@ function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): 
 }
 
 /** Builds the JWT trust settings. All are set explicitly, so that an added key or URL shows as drift. */
-function buildJwtConfig(login: AuthRoleConfigFor<'jwt'>, issuer: string, files: PemFileContents): Readonly<Record<string, unknown>> {
+function buildJwtConfig(
+  login: AuthRoleConfigFor<'jwt'>,
+  issuer: string,
+  files: PemFileContents,
+): Readonly<Record<string, unknown>> {
   const { 'public-keys': keys, 'issuer-ca': ca } = login;
   return {
     bound_issuer: issuer,

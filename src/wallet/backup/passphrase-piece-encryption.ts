@@ -36,7 +36,12 @@ export async function createPassphrasePieceReceiver(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
   const unsigned = { nonce: randomUUID(), recipient: opener.key };
-  const { signature } = await signNodeStatement(FORMAT, serialiseRequest(unsigned, backup), node.name, node.keys.signer);
+  const { signature } = await signNodeStatement(
+    FORMAT,
+    serialiseRequest(unsigned, backup),
+    node.name,
+    node.keys.signer,
+  );
   const open = async ({ enc, ciphertext }: EncryptedPiece): Promise<Secret> => {
     const sealed = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
     const bytes = await opener.open(sealed, INFO, new TextEncoder().encode(unsigned.nonce));

@@ -4,7 +4,7 @@ import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import type { BackupPlan, BackupCopy } from '../backup/copies.ts';
+import type { BackupPlan, BackupCopy } from '../backup/backup-copies.ts';
 import { assertNoSharedCustodians } from '../backup/custodians.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { createExternalShareVerifier } from './external-share-verifier.ts';
@@ -58,7 +58,7 @@ async function connectNode(
 ): Promise<MpcNode> {
   const node = await connectToNodeKvStore(context, known, keys);
   const backUp: MpcNode['backUp'] = async (epoch) => {
-    const { ensureBackupCopies } = await import('../backup/copies.ts');
+    const { ensureBackupCopies } = await import('../backup/backup-copies.ts');
     const plan = await loadBackupPlan(context, known, node.name, values);
     const { report, copies } = await ensureBackupCopies(known.wallet, node, epoch, plan);
     for (const copy of copies.filter(({ written }) => written)) context.output.say(`backup  ${copy.folder}`);

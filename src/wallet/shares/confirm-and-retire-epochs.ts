@@ -8,7 +8,7 @@ import {
   listNodesWithoutBackup,
   publishNewSharesConfirmed,
   listUnconfirmedNodes,
-} from './refresh-confirmation-checks.ts';
+} from './share-retirement-checks.ts';
 import { sha256OfText, type ShareHeader } from './envelope.ts';
 import {
   SHARE_BACKED_UP_STATEMENT_FORMAT,
@@ -176,11 +176,7 @@ async function findWalletKey(
 }
 
 export async function publishBackupReport(node: MpcNode, report: BackupReport): Promise<void> {
-  await publishSignedStatement(
-    node,
-    'backed-up',
-    serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report),
-  );
+  await publishSignedStatement(node, 'backed-up', serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report));
 }
 
 /**

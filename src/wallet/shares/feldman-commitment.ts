@@ -81,7 +81,11 @@ function matchesCommitment<P extends Point<P>>(
 function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: PublicShareData): string {
   const points = parseCommitmentPoints(curve, header);
   const [key] = points;
-  if (key === undefined || key.equals(curve.ZERO) || computePublicShare(curve, points, header.index).equals(curve.ZERO)) {
+  if (
+    key === undefined ||
+    key.equals(curve.ZERO) ||
+    computePublicShare(curve, points, header.index).equals(curve.ZERO)
+  ) {
     throw commitmentMismatchError(
       "the key share's public commitment (its verification data) is invalid: it implies that the key or the share is zero",
     );
@@ -89,7 +93,10 @@ function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: Pu
   return key.toHex();
 }
 
-function parseCommitmentPoints<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: PublicShareData): readonly P[] {
+function parseCommitmentPoints<P extends Point<P>>(
+  curve: Curve<P>,
+  { threshold, commitment }: PublicShareData,
+): readonly P[] {
   if (commitment.length !== threshold) {
     throw commitmentMismatchError(
       `a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`,

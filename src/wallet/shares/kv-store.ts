@@ -10,12 +10,8 @@ import {
   publishedEpochStatementSchema,
   type Wallet,
 } from './share-version-state.ts';
-import { addSignedStatements } from './merge-epoch-statements.ts';
-import {
-  LargeShareStore,
-  type StoredShareEnvelope,
-  storedShareEnvelopeSchema,
-} from './chunked-share-storage.ts';
+import { addSignedStatements } from './merge-signed-statements.ts';
+import { LargeShareStore, type StoredShareEnvelope, storedShareEnvelopeSchema } from './chunked-share-storage.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
 import { parseSignedNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 

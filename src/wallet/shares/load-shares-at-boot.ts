@@ -6,7 +6,7 @@ import {
   listNodesWithoutBackup,
   publishNewSharesConfirmed,
   listUnconfirmedNodes,
-} from './refresh-confirmation-checks.ts';
+} from './share-retirement-checks.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,

@@ -38,11 +38,7 @@ export function missingNodeStateError(node: string): QuorateError {
  * Returns `view` with `committed` set to the latest committed epoch that this node may follow.
  * @throws QuorateError `epoch-stale` if the KV store is behind the local state: it was rolled back or truncated.
  */
-export function getWalletStateForNode(
-  wallet: Wallet,
-  state: MpcNodeLocalState,
-  view: WalletState,
-): WalletState {
+export function getWalletStateForNode(wallet: Wallet, state: MpcNodeLocalState, view: WalletState): WalletState {
   const committed = Math.max(
     0,
     ...[...view.epochs.values()].filter((one) => canSwitchToEpoch(wallet, state, one)).map(({ epoch }) => epoch),
@@ -176,11 +172,7 @@ export function shareRefreshConflictError(wallet: Wallet, epoch: number, what: s
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */
-export async function publishSignedStatement(
-  node: MpcNode,
-  kind: EpochStatementType,
-  text: string,
-): Promise<void> {
+export async function publishSignedStatement(node: MpcNode, kind: EpochStatementType, text: string): Promise<void> {
   const signed: PublishedEpochStatement = {
     kind,
     ...(await signNodeStatement(EPOCH_STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),

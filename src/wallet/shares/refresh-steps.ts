@@ -6,7 +6,7 @@ import {
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './refresh-confirmation-checks.ts';
+} from './share-retirement-checks.ts';
 import { sha256OfText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,

@@ -1,4 +1,4 @@
-import { listCurrentBackups } from './refresh-confirmation-checks.ts';
+import { listCurrentBackups } from './share-retirement-checks.ts';
 import { type BackupReport, type ShareEpochState, isShareLost, type Wallet } from './share-version-state.ts';
 
 /** The cluster and region of a node and its KV store. */

@@ -279,7 +279,7 @@ export function buildCommitRecord(
     throw epochConflictError(
       wallet,
       view.epoch,
-      `${liar} has signed two conflicting progress reports for this key share epoch`,
+      `${liar} has signed two conflicting statements for this key share epoch`,
     );
   }
   if (first?.found === undefined) return undefined;

@@ -69,12 +69,7 @@ export function stageShare(wallet: Wallet, node: MpcNode, given: NewKeyShare): P
  * and epoch numbers only increase, so a rolled-back store cannot cause one.
  * @throws QuorateError `share-undecryptable` if the node no longer has that share; as `stageShare`.
  */
-export function prepareShareRevert(
-  wallet: Wallet,
-  node: MpcNode,
-  from: number,
-  epoch?: number,
-): Promise<Staging> {
+export function prepareShareRevert(wallet: Wallet, node: MpcNode, from: number, epoch?: number): Promise<Staging> {
   return node.state.exclusively(async () => {
     const { view } = await readNodeWalletState(wallet, node);
     if (from >= view.committed) {
@@ -161,7 +156,9 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: NewKeyShare): P
   const commitment = await verifyShareCommitment(headerAt(1), given.share);
   const isStored = async (epoch: number): Promise<boolean> =>
     (await findShareLossError(wallet, node, epoch)) === undefined &&
-    withDecryptedShare(wallet, node, epoch, (own) => isSameShare(own, headerAt(epoch, own.header.previous), given.share));
+    withDecryptedShare(wallet, node, epoch, (own) =>
+      isSameShare(own, headerAt(epoch, own.header.previous), given.share),
+    );
   if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }
@@ -254,7 +251,7 @@ async function assertStageable(
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      'this key share epoch cannot be used: its refresh was cancelled, or a node signed conflicting progress reports for it; use the next epoch number',
+      'this key share epoch cannot be used: its refresh was cancelled, or a node signed conflicting statements for it; use the next epoch number',
     );
   }
 }

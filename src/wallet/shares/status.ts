@@ -5,7 +5,7 @@ import {
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './refresh-confirmation-checks.ts';
+} from './share-retirement-checks.ts';
 import {
   type ShareEpochState,
   type ShareValidityEvidence,
@@ -15,7 +15,7 @@ import {
   type WalletState,
 } from './share-version-state.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
-import type { NodeKvStoreAnomalies } from './copy-epoch-statements.ts';
+import type { NodeKvStoreAnomalies } from './sync-signed-statements.ts';
 
 /** A wallet's status, computed from its nodes' signed statements. */
 export interface WalletStatus {
@@ -80,9 +80,7 @@ export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs =
   const view = treatRollbacksAsShareLoss(stated, signs);
   const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = view.epochs.get(view.committed);
-  const next = epochs.find(
-    (one) => one.epoch > view.committed && !hasRefreshFailed(one) && one.staged.size > 0,
-  )?.epoch;
+  const next = epochs.find((one) => one.epoch > view.committed && !hasRefreshFailed(one) && one.staged.size > 0)?.epoch;
   const where = (has: (epoch: ShareEpochState) => boolean): readonly number[] =>
     epochs.filter(has).map(({ epoch }) => epoch);
   const [staged] = current?.staged.values() ?? [];
@@ -137,7 +135,7 @@ export function listKvStoreAnomalyWarnings(
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): WalletStatusWarning => {
-      const text = `${node}'s signed statements (progress reports) do not match its signing key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s signed statements do not match its signing key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
@@ -183,7 +181,12 @@ function listSplitRefreshWarnings(wallet: Wallet, { epochs, committed }: WalletS
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
-function describeRecoveryStep(wallet: Wallet, current: ShareEpochState, node: string, kept: number | undefined): string {
+function describeRecoveryStep(
+  wallet: Wallet,
+  current: ShareEpochState,
+  node: string,
+  kept: number | undefined,
+): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `On that node, run: ${restore}`;
   const revert =

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { listCurrentBackups, listNodesWithoutBackup } from './refresh-confirmation-checks.ts';
+import { listCurrentBackups, listNodesWithoutBackup } from './share-retirement-checks.ts';
 import { sha256OfText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   EPOCH_COMMIT_STATEMENT_FORMAT,
@@ -15,10 +15,10 @@ import {
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
-import { mergeSignedStatements, countMissingSignedStatements } from './merge-epoch-statements.ts';
+import { mergeSignedStatements, countMissingSignedStatements } from './merge-signed-statements.ts';
 import { isApprovedShare } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
-import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './copy-epoch-statements.ts';
+import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './sync-signed-statements.ts';
 import { listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
@@ -140,14 +140,14 @@ function storeFindings(
       ];
     }
     if (lacks > 0) {
-      const text = `its KV store lacks ${formatCount(lacks, 'signed statement', 'signed statements')} (progress reports): run quorate shares refresh to copy them`;
+      const text = `its KV store lacks ${formatCount(lacks, 'signed statement', 'signed statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `its KV store has ${formatCount(list.length, 'statement', 'statements')} (progress reports), all signed by nodes of the wallet`,
+        text: `its KV store has ${formatCount(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`,
       },
     ];
   });
@@ -155,7 +155,7 @@ function storeFindings(
 
 function listContradictionFindings({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
   const text =
-    'this node signed two conflicting progress reports: its signing key may be stolen, or its state file or KV store was rolled back';
+    'this node signed two conflicting statements: its signing key may be stolen, or its state file or KV store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 

@@ -63,7 +63,8 @@ export async function issueNodeTlsJson(
   }
 }
 
-const concatCertificates = (peers: readonly NodeRootCertificate[]): string => peers.map(({ certificate }) => certificate).join('');
+const concatCertificates = (peers: readonly NodeRootCertificate[]): string =>
+  peers.map(({ certificate }) => certificate).join('');
 
 async function issueNodeCertificate(
   wallet: string,

@@ -2,12 +2,7 @@ import * as v from 'valibot';
 import { SkewTolerantClock } from './skew-tolerant-clock.ts';
 import { levelToRequestCount, type IdentityUsageBaseline } from './identity-baseline.ts';
 import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
-import {
-  HOUR_MS,
-  PopulationBaseline,
-  populationBaselineSchema,
-  type RequestSpike,
-} from './all-identities-usage-baseline.ts';
+import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './population-baseline.ts';
 
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;

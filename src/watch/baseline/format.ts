@@ -39,7 +39,9 @@ export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]):
   if (all.length === 0)
     return ['No usage baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
   const people = [...groupBaselinesByIdentity(all).values()];
-  const busiest = people.toSorted((one, other) => sumTypicalPeaks(other) - sumTypicalPeaks(one)).slice(0, MAX_LISTED_IDENTITIES);
+  const busiest = people
+    .toSorted((one, other) => sumTypicalPeaks(other) - sumTypicalPeaks(one))
+    .slice(0, MAX_LISTED_IDENTITIES);
   const rows = busiest.map((normals) => [
     truncateName(normals[0]?.name ?? ''),
     ...REQUEST_KINDS.map((kind) => formatBaselineCell(normals.find((one) => one.kind === kind))),

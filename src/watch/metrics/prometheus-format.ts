@@ -11,7 +11,8 @@ export interface MetricFamily {
 }
 
 /** Formats metrics in the Prometheus text format 0.0.4. Only label values are untrusted and need escaping. */
-export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string => families.map(formatMetricFamily).join('');
+export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string =>
+  families.map(formatMetricFamily).join('');
 
 function formatMetricFamily({ name, type, help, samples }: MetricFamily): string {
   const lines = samples.map(({ labels = {}, value }) => `${name}${formatLabels(labels)} ${value}\n`);

@@ -58,7 +58,10 @@ let lastClassification: { readonly entry: AuditEntry; readonly action: VaultRequ
 /** Classifies a request as ordinary use, or as a kind of administration. */
 export function classifyRequest(entry: AuditEntry): VaultRequestCategory {
   if (lastClassification?.entry !== entry)
-    lastClassification = { entry, action: refineCategory(entry, lookUpRequestCategory(entry) ?? classifyUnlisted(entry)) };
+    lastClassification = {
+      entry,
+      action: refineCategory(entry, lookUpRequestCategory(entry) ?? classifyUnlisted(entry)),
+    };
   return lastClassification.action;
 }
 

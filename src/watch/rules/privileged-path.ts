@@ -42,7 +42,10 @@ export function createPrivilegedPathRule(): WatchRule {
       // A dump of the raw storage is thousands of reads, and one alert.
       const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, description);
       report(
-        createFindingFromEntry(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
+        createFindingFromEntry(ADVICE, entry, at, {
+          subject,
+          what: `${description}: ${describeAuditedRequest(entry)}`,
+        }),
       );
     },
   };

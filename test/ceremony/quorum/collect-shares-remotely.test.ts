@@ -7,7 +7,7 @@ import type {
   ShareCollectionResult,
   ShareCollectionOptions,
 } from '../../../src/ceremony/quorum/share-collection-options.ts';
-import type { ShareSubmissionResponse } from '../../../src/ceremony/quorum/quorum-operation-types.ts';
+import type { ShareSubmissionResponse } from '../../../src/ceremony/quorum/share-submission-types.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
 import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';

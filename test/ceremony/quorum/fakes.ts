@@ -3,7 +3,7 @@ import type {
   ShareSubmissionResponse,
   QuorumOperation,
   ShareSubmissionProgress,
-} from '../../../src/ceremony/quorum/quorum-operation-types.ts';
+} from '../../../src/ceremony/quorum/share-submission-types.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Share } from '../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';

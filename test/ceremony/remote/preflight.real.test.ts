@@ -123,7 +123,9 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
   it('warns and continues without a terminal', async () => {
     const ended = await run('drill --remote handover --longest-wait 0.02');
     expect(errorCode(ended)).toBe('deadline-passed');
-    expect(ended.stderr).toMatch(/Tickets \(Vault tokens for submitting shares\) cannot\s+be\s+issued\s+automatically\s+to\s+remote\s+custodians/);
+    expect(ended.stderr).toMatch(
+      /Tickets \(Vault tokens for submitting shares\) cannot\s+be\s+issued\s+automatically\s+to\s+remote\s+custodians/,
+    );
     const { folder } = await lastRecord(cwd);
     expect(await readFile(join(folder, 'record.jsonl'), 'utf8')).toContain('Not checked whether the custodians');
   });

@@ -71,8 +71,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path in the syntax of a shell as far as it leads to something', () => {
-    const seen = (text: string): string =>
-      maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
+    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
     expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
       '~/alice.share ',
       '"$HOME/records/bo.pgp"',

@@ -52,7 +52,9 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
       await shared().database.sql('CREATE ROLE "App Power" SUPERUSER; GRANT "App Power" TO app_read');
       const { findings } = await doctor('read', '--expect', 'read-only');
       const power = findings.filter(({ code }) => code === 'power').map(({ level, text }) => `${level} ${text}`);
-      expect(power).toEqual(['fault the role has membership in the superuser "App Power", which an application should not have']);
+      expect(power).toEqual([
+        'fault the role has membership in the superuser "App Power", which an application should not have',
+      ]);
       await shared().database.sql('DROP ROLE "App Power"');
     }
   });

@@ -70,9 +70,9 @@ describe('a blob of format quorate-kms/1', () => {
         return (error as Error).message;
       }
     };
-    expect(wrong(WRAPPED.replace('"aes-gcm"', '"aes-cbc"'))).toMatch(/damaged/);
-    expect(wrong(WRAPPED.replace('"threshold":2', '"threshold":3'))).toMatch(/damaged/);
-    expect(wrong(WRAPPED, { iv: hex('00') })).toMatch(/damaged/);
+    expect(wrong(WRAPPED.replace('"aes-gcm"', '"aes-cbc"'))).toMatch(/corrupt/);
+    expect(wrong(WRAPPED.replace('"threshold":2', '"threshold":3'))).toMatch(/corrupt/);
+    expect(wrong(WRAPPED, { iv: hex('00') })).toMatch(/corrupt/);
     expect(wrong(WRAPPED.replace('kms/1', 'kms/2'))).toMatch(
       /format "quorate-kms\/2", but this .* reads quorate-kms\/1/,
     );

@@ -193,13 +193,13 @@ describe('what the server has stored', () => {
     const blob = await plugin.encrypt(ROOT_KEY);
     const said = (changed: BlobInfo): Promise<string> => messageOf(plugin.decrypt(changed));
     expect(await said({ ...blob, ciphertext: altered(blob.ciphertext, 0) })).toBe(
-      'the HSM token decrypted its share, but the result is not the data key: the server\'s stored data was modified',
+      "the HSM token decrypted its share, but the result is not the data key: the server's stored data was modified",
     );
     const otherIv = stored(blob, (text) =>
       text.replace(/"iv":"(.)/, (whole, first: string) => whole.replace(/.$/, first === 'A' ? 'B' : 'A')),
     );
     expect(await said(otherIv)).toBe(
-      'decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server\'s stored data: the key was replaced by another with the same name, or the data was modified)',
+      "decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server's stored data: the key was replaced by another with the same name, or the data was modified)",
     );
     expect(await said(stored(otherIv, (text) => text.replace('"id":"01"', '"id":"02"')))).toBe(
       'decryption needs the token (hsm-a/seal: the HSM key cannot decrypt the server\'s stored data: the data was encrypted with the key "seal" (id 02), which is no longer on the token)',
@@ -208,7 +208,7 @@ describe('what the server has stored', () => {
       'the server\'s stored data has the format "quorate-kms/9", but this quorate-kms only reads quorate-kms/1: install a newer version',
     );
     expect(await said(stored(blob, (text) => text.replace('"aes-gcm"', '"none"')))).toBe(
-      'the server\'s stored data is corrupt',
+      "the server's stored data is corrupt",
     );
     expect(await said({ ...blob, keyId: 'bao-root-key', wrappedKey: new Uint8Array() })).toBe(
       'the server\'s stored data was encrypted by another seal, not by quorate-kms (its key: "bao-root-key"): start the server with that seal, and migrate to quorate-kms',
@@ -217,7 +217,7 @@ describe('what the server has stored', () => {
     await plugin.setConfig(severalTokens(tokens, 2));
     const both = await plugin.encrypt(ROOT_KEY);
     expect(await said({ ...both, ciphertext: altered(both.ciphertext, 0) })).toBe(
-      '2 HSM tokens decrypted their shares, but these do not form the data key: the server\'s stored data was modified',
+      "2 HSM tokens decrypted their shares, but these do not form the data key: the server's stored data was modified",
     );
     await plugin.finalize();
   });

@@ -48,7 +48,12 @@ async function repeatAfterRefusal(wallet: PlayedWallet): Promise<void> {
 /** quorate cannot check a DKLs23 share, so it commits the bad epoch. The test signature is what fails. */
 async function revertBadEpoch(wallet: PlayedWallet): Promise<void> {
   await wallet.settle();
-  assertPrinted(await wallet.operator('status'), 'epoch 2 is committed', 'The old key shares of epoch 1 are still stored', 'quorate shares confirm');
+  assertPrinted(
+    await wallet.operator('status'),
+    'epoch 2 is committed',
+    'The old key shares of epoch 1 are still stored',
+    'quorate shares confirm',
+  );
   assertPrinted(await wallet.operator('verify'), 'The shares of epoch 2 have not been tested yet');
   assert.equal(await wallet.sign('challenge'), undefined, 'the bad shares signed their challenge');
   assertFailed(await wallet.on('north', 'confirm', ['--signature', '']), 'quorate shares revert');
@@ -67,7 +72,11 @@ export async function playRetry(wallet: PlayedWallet): Promise<void> {
   await onAllNodes(async (node) => {
     assertFailed(await wallet.on(node, 'refresh'), 'waiting for the staging');
   });
-  assertPrinted(await wallet.operator('verify'), 'no new share has been stored by north', 'no new share has been stored by south');
+  assertPrinted(
+    await wallet.operator('verify'),
+    'no new share has been stored by north',
+    'no new share has been stored by south',
+  );
   await assertCommitted(wallet, 1);
   await wallet.refresh();
 }

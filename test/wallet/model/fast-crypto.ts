@@ -32,5 +32,5 @@ export const openerFor = (key: string): HpkeDecryptor => ({
 
 export const signChallenge = (challenge: string, key: string): string => `${key}${challenge}`;
 
-export const findValidSignatureAlgorithm = (signature: string, challenge: string, key: string): 'ed25519' | undefined =>
+export const findAlgorithmThatVerifies = (signature: string, challenge: string, key: string): 'ed25519' | undefined =>
   signature === signChallenge(challenge, key) ? 'ed25519' : undefined;

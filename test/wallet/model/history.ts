@@ -1,9 +1,6 @@
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
-import {
-  hasRefreshFailed,
-  computeWalletState,
-} from '../../../src/wallet/shares/share-version-state.ts';
+import { hasRefreshFailed, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
 import { prepareShareRevert } from '../../../src/wallet/shares/stage-new-share.ts';

@@ -10,14 +10,11 @@ import {
   type Wallet,
   type WalletState,
 } from '../../../src/wallet/shares/share-version-state.ts';
-import {
-  mergeSignedStatements,
-  addSignedStatements,
-} from '../../../src/wallet/shares/merge-epoch-statements.ts';
+import { mergeSignedStatements, addSignedStatements } from '../../../src/wallet/shares/merge-signed-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/mpc-node-types.ts';
-import { selectSignedStatementsToCopy } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { selectSignedStatementsToCopy } from '../../../src/wallet/shares/sync-signed-statements.ts';
 import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
@@ -181,10 +178,7 @@ export class Platform {
   }
 
   /** Boots the nodes. @returns the nodes that start with a good share, by its epoch and run. */
-  async boot(
-    names: readonly string[],
-    { dryRun = false } = {},
-  ): Promise<{ share: LoadedKeyShare; names: string[] }[]> {
+  async boot(names: readonly string[], { dryRun = false } = {}): Promise<{ share: LoadedKeyShare; names: string[] }[]> {
     const groups = new Map<string, { share: LoadedKeyShare; names: string[] }>();
     for (const name of names) {
       await attempt(async () => {

@@ -2,7 +2,7 @@ import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { listUnconfirmedNodes } from '../../../src/wallet/shares/refresh-confirmation-checks.ts';
+import { listUnconfirmedNodes } from '../../../src/wallet/shares/share-retirement-checks.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/share-version-state.ts';
 import { openNodeKeyFiles, openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts';
 import { createKvShareStore } from '../../../src/wallet/shares/kv-store.ts';

@@ -1,11 +1,7 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import {
-  sha256OfText,
-  encryptShareEnvelope,
-  SHARE_ENVELOPE_FORMAT,
-} from '../../../src/wallet/shares/envelope.ts';
+import { sha256OfText, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { SHARE_STAGED_STATEMENT_FORMAT } from '../../../src/wallet/shares/share-version-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import {

@@ -3,10 +3,7 @@ import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
-import {
-  mergeSignedStatements,
-  addSignedStatements,
-} from '../../../src/wallet/shares/merge-epoch-statements.ts';
+import { mergeSignedStatements, addSignedStatements } from '../../../src/wallet/shares/merge-signed-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/mpc-node-types.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
@@ -146,11 +143,7 @@ export async function committedDisk(): Promise<Disk> {
 
 /** Carries what one store knows to another, as an operator does. */
 export function relay(from: Disk, to: Disk): void {
-  to.statements = addSignedStatements(
-    to.wallet,
-    to.statements,
-    mergeSignedStatements(to.wallet, from.statements),
-  );
+  to.statements = addSignedStatements(to.wallet, to.statements, mergeSignedStatements(to.wallet, from.statements));
 }
 
 export function nodeOver(

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { syncSignedStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../../src/wallet/shares/sync-signed-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,

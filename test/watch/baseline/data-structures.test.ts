@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { hashToBitIndex } from '../../../src/watch/baseline/bit-set.ts';
 import { SkewTolerantClock } from '../../../src/watch/baseline/skew-tolerant-clock.ts';
 import { SeenSecretSet } from '../../../src/watch/baseline/seen-secrets.ts';
-import { UpperTailEstimator } from '../../../src/watch/baseline/upper-tail-estimator.ts';
+import { UpperTailEstimator } from '../../../src/watch/baseline/high-quantile-estimator.ts';
 import { WeeklyUsageProfile } from '../../../src/watch/baseline/weekly-profile.ts';
 import { SlidingDistinctCounter } from '../../../src/watch/baseline/sliding-window.ts';
 import { Chance } from './random.ts';

@@ -1,7 +1,7 @@
 import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { writeSetupAnnouncement } from '../../../src/vault/setup/planned-change-records.ts';
+import { writeSetupAnnouncement } from '../../../src/vault/setup/setup-announcements.ts';
 import { BUILD } from '../../support/access.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import { addSchemaComment } from '../../../core/documents/schema-comment.ts';
+import { addSchemaComment } from '../../../core/documents/editor-schema-link.ts';
 
 /** The name of the root-token script template that sets up tickets on an existing cluster. */
 const TICKET_SETUP_TEMPLATE = 'remote-custodians';

@@ -155,11 +155,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
    * Returns the next message in the folder. Renames a receipt once read, so that no session or ceremony reads it again.
    */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listExchangeFolderFiles(
-      this.#options.folder,
-      '.receipt',
-      TURN_REQUEST_SUFFIX,
-    )) {
+    for (const path of await listExchangeFolderFiles(this.#options.folder, '.receipt', TURN_REQUEST_SUFFIX)) {
       const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;
       await (isRequestToJoinShareQueue(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>

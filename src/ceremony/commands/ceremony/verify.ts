@@ -9,7 +9,10 @@ import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-function mergeAuditFindings(folder: RecordVerification, { findings, audit }: AuditVerificationResult): RecordVerification {
+function mergeAuditFindings(
+  folder: RecordVerification,
+  { findings, audit }: AuditVerificationResult,
+): RecordVerification {
   return {
     ...folder,
     ok: folder.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),

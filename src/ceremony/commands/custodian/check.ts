@@ -7,7 +7,7 @@ import {
   formatPgpFingerprint,
   renderCeremonyScriptCustodianEntry,
   type CeremonyScriptCustodianEntry,
-} from '../../custodian/ceremony-script-entry.ts';
+} from '../../custodian/custodian-yaml-entry.ts';
 import { toSignatureFileBaseName } from '../../record/participants.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/ceremony-script-schema.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';

@@ -123,7 +123,12 @@ async function readSource(context: CommandContext, values: Values, file: string 
 
 type Fingerprint = StoredCustodianShare['fingerprint'];
 
-async function printDecryptionProof(context: CommandContext, values: Values, share: Share, source: Source): Promise<void> {
+async function printDecryptionProof(
+  context: CommandContext,
+  values: Values,
+  share: Share,
+  source: Source,
+): Promise<void> {
   const { output } = context;
   const proof = createShareDecryptionProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
   try {

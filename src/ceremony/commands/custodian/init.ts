@@ -7,7 +7,7 @@ import { assertNoCustodianIdentity, saveCustodianIdentity } from '../../custodia
 import {
   createCeremonyScriptCustodianEntry,
   renderCeremonyScriptCustodianEntry,
-} from '../../custodian/ceremony-script-entry.ts';
+} from '../../custodian/custodian-yaml-entry.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/ceremony-script-schema.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';

@@ -9,7 +9,7 @@ import { loadSnapshot } from '../../snapshot/load.ts';
 import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
 import { snapshotRosterOptions, buildSnapshotCeremonyScriptFields } from './options.ts';
 
-const { remote: _, ...roomOptions } = clusterWideCeremonyOptions;
+const { remote: _, ...localCeremonyOptions } = clusterWideCeremonyOptions;
 
 const openOptions = {
   ...snapshotRosterOptions,
@@ -24,7 +24,7 @@ const openOptions = {
     repeat: true,
     description: 'pass this environment variable to the seal, such as VAULT_TOKEN',
   },
-  ...roomOptions,
+  ...localCeremonyOptions,
 } as const;
 
 /** `quorate snapshot verify`: checks a snapshot file. With `--open`, also tests that a quorum of shares unseals it. */

@@ -68,7 +68,8 @@ async function assertPodsUnsealed(run: CeremonyContext): Promise<void> {
   )
     return;
   const closed = (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
-  if (closed.length > 0) throw stillSealedError(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
+  if (closed.length > 0)
+    throw stillSealedError(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
 }
 
 /** Returns a context whose share prompts name the custodians and their issued files in the record folder. */

@@ -28,7 +28,8 @@ export interface OldAndNewSealTypes {
 export const MIGRATION_STAGE_CHECK_CODE = 'stage';
 
 const STATUS_TIMEOUT_MS = 5000;
-const SEAL_TYPE_MISMATCH_PATTERN = /barrier seal type of "[\w-]+" does not match (?:loaded|expected) type of "([\w-]+)"/;
+const SEAL_TYPE_MISMATCH_PATTERN =
+  /barrier seal type of "[\w-]+" does not match (?:loaded|expected) type of "([\w-]+)"/;
 
 /**
  * Returns a peer's migration status.
@@ -41,7 +42,8 @@ export async function fetchMigrationStatus(
   const options = { signal: run.signal, timeout: STATUS_TIMEOUT_MS };
   try {
     const reply = await peer.session().request(...apiCall('status'), undefined, options);
-    const [, type] = reply.errors.map((text) => SEAL_TYPE_MISMATCH_PATTERN.exec(text)).find((found) => found !== null) ?? [];
+    const [, type] =
+      reply.errors.map((text) => SEAL_TYPE_MISMATCH_PATTERN.exec(text)).find((found) => found !== null) ?? [];
     if (reply.status === 500 && type !== undefined) return await fetchPendingStatus(peer, type, options);
     const seal = await peer.sealStatus(options);
     if (!seal.initialised) return { kind: 'uninitialised' };
@@ -90,7 +92,9 @@ export function isPeerOnNewSeal(
 ): boolean {
   if (look.kind !== 'open' || look.type !== to) return false;
   if (from !== to) return true;
-  const stages = findRecordedChecks(run.events, MIGRATION_STAGE_CHECK_CODE).filter(({ facts }) => facts?.['peer'] === name);
+  const stages = findRecordedChecks(run.events, MIGRATION_STAGE_CHECK_CODE).filter(
+    ({ facts }) => facts?.['peer'] === name,
+  );
   const shut = stages.findIndex(
     ({ facts }) => facts?.['actual state'] === 'sealed' && facts['actual migration'] === true,
   );

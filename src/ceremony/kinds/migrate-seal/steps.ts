@@ -127,7 +127,8 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
         const failed = looks.filter(({ look }) => look.kind === 'failed');
         failedAt = failed.length === 0 ? undefined : (failedAt ?? Date.now());
         // Stop here: each next leader would also seal itself, until the cluster has no leader.
-        if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS) throw sealCannotEncryptError(failed);
+        if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS)
+          throw sealCannotEncryptError(failed);
         if (Date.now() > deadline) {
           throw new QuorateError(
             'not-ready',

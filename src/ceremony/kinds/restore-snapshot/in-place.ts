@@ -30,7 +30,7 @@ import { TEMPORARY_SERVER_CHECK_CODE, withSnapshotOnTemporaryServer } from '../.
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
-import { readCeremonyLockTimestamp } from '../restore/read-ceremony-lock-write-time.ts';
+import { readCeremonyLockTimestamp } from '../restore/lock-timestamp.ts';
 import {
   isRestorePending,
   isSnapshotRestored,

@@ -131,7 +131,9 @@ export async function unsealRestoredPeers(
   const held = run.remote === undefined ? plan.held : undefined;
   if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
   const refused: CeremonyContext['people']['refused'] = (error) =>
-    isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestoreError(error.message)) : run.people.refused(error);
+    isQuorateError(error, 'shares-wrong')
+      ? Promise.reject(missedRestoreError(error.message))
+      : run.people.refused(error);
   const options = held === undefined ? { set } : { set, kept: held.list };
   const left = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
   if (left.length > 0) throw peersNotReadyError(left.map(({ peer, why }) => prefixWithPeerName(peer, why)));

@@ -44,7 +44,8 @@ export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
     async run(run) {
       const peer = selectRestorePeer(run, plan);
       const source = await plan.source(run);
-      if (plan.allowsNewServers && (await describeEmptyPeerProblem(run, plan)) === undefined) return recordEmpty(run, peer);
+      if (plan.allowsNewServers && (await describeEmptyPeerProblem(run, plan)) === undefined)
+        return recordEmpty(run, peer);
       if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, OLD_DATA_FIELD))) {
         const say =
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +

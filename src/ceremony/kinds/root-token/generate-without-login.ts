@@ -110,7 +110,11 @@ async function useToken(
  * Revokes a root token that this ceremony lost.
  * @returns the accessors of the root tokens that predate the ceremony.
  */
-async function countRootTokensAndRevokeLost(run: CeremonyContext, session: PeerSession, own: string): Promise<ReadonlySet<string>> {
+async function countRootTokensAndRevokeLost(
+  run: CeremonyContext,
+  session: PeerSession,
+  own: string,
+): Promise<ReadonlySet<string>> {
   const others = (await listRootTokens(session, run.signal)).filter(({ accessor }) => accessor !== own);
   const since = Number(findRecordedChecks(run.events, SERVER_TIME_CHECK)[0]?.facts?.['seconds']) * 1000;
   const counted = getPreexistingRootTokenAccessors(run);

@@ -21,7 +21,8 @@ export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: reado
   if (active === undefined) throw sealUntestedError('there is no active node');
   const { peer, seal } = active;
   const storage = seal?.storageType ?? '';
-  if (storage !== '' && storage !== 'raft') throw sealUntestedError(`the test needs Raft storage, and this is ${storage}`);
+  if (storage !== '' && storage !== 'raft')
+    throw sealUntestedError(`the test needs Raft storage, and this is ${storage}`);
   const trial = await testSealOnPeer(run, peer);
   if (trial.result === 'encrypts') return peer.name;
   if (trial.result === 'unknown') throw sealUntestedError(trial.why);

@@ -68,7 +68,10 @@ interface Match {
 }
 
 /** Finds each of a ceremony's requests in the logs. Each log entry matches at most one request. */
-function matchRequests(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
+function matchRequests(
+  ceremony: RecordedCeremony,
+  logged: readonly AuditedRequest[],
+): ReadonlyMap<RecordedRequest, Match> {
   const used = new Set<AuditedRequest>();
   const found = new Map<RecordedRequest, Match>();
   const mayBeOpaque = !ranBeforeVault2Upgrade(ceremony, logged);
@@ -121,9 +124,12 @@ function classifyUnmatchedRequest(
   logged: readonly AuditedRequest[],
   isOwn: (call: AuditedRequest) => boolean,
 ): Match {
-  if (!REKEY_PATH.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
+  if (!REKEY_PATH.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? ''))
+    return { state: 'missing' };
   // Only during the ceremony: a log may span the upgrade to Vault 2.
-  const logsRotations = logged.some(({ path, at }) => REKEY_PATH.test(path) && at >= ceremony.from && at <= ceremony.to);
+  const logsRotations = logged.some(
+    ({ path, at }) => REKEY_PATH.test(path) && at >= ceremony.from && at <= ceremony.to,
+  );
   if (logsRotations) return { state: 'missing' };
   if (!request.endsWith('/init') || nonce === undefined || isTrial === true) return { state: 'not logged' };
   const lock = logged.find(isOwn);
@@ -138,7 +144,9 @@ export function correlateWithAuditLogs(
   records: readonly RecordedCeremony[],
 ): Omit<AuditCorrelation, 'logs'> {
   const found = matchRequests(ceremony, logged);
-  const left = groupRequestsByKeyOperation(logged).filter((operation) => !isOperationOfCeremony(ceremony, found, operation));
+  const left = groupRequestsByKeyOperation(logged).filter(
+    (operation) => !isOperationOfCeremony(ceremony, found, operation),
+  );
   const matches = left.length === 0 ? [] : records.map((one) => [one, matchRequests(one, logged)] as const);
   return {
     calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
@@ -178,7 +186,10 @@ function isOperationOfCeremony(
 
 const SHARE_OPERATION_PATH = /\/(?:init|attempt|update|verify|unseal)$/;
 
-function summariseOperation({ kind, calls }: AuditedKeyOperation): Omit<KeyOperationOutsideCeremony, 'meanwhile' | 'ceremony'> {
+function summariseOperation({
+  kind,
+  calls,
+}: AuditedKeyOperation): Omit<KeyOperationOutsideCeremony, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
   const completed = calls.some((call) => call.completed || !SHARE_OPERATION_PATH.test(call.path));

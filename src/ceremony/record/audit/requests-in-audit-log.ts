@@ -66,7 +66,10 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
       said['complete'] === true && said['verification_required'] === true ? said['verification_nonce'] : undefined,
     ),
     opaque: hashedReply !== undefined,
-    accessors: collectUniqueStrings(entry.auth?.accessor, request.path.startsWith('auth/token/') ? given['accessor'] : undefined),
+    accessors: collectUniqueStrings(
+      entry.auth?.accessor,
+      request.path.startsWith('auth/token/') ? given['accessor'] : undefined,
+    ),
     answered: type === 'response',
     refused,
     completed: said['complete'] === true || said['sealed'] === false,

@@ -108,8 +108,10 @@ function createRequestFilter({ calls, texts }: RecordedCeremony): (call: Audited
     paths.some((one) => path.includes(one)) || [...nonces, ...accessors].some((text) => known.has(text));
 }
 
-const formatUtcTime = (at: number | string): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
-const formatTimeRange = (from: number, to: number): string => `${formatUtcTime(from).replace(' UTC', '')} to ${formatUtcTime(to)}`;
+const formatUtcTime = (at: number | string): string =>
+  `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
+const formatTimeRange = (from: number, to: number): string =>
+  `${formatUtcTime(from).replace(' UTC', '')} to ${formatUtcTime(to)}`;
 
 function checkLogReadable({ file, from, unread, cut }: AuditLogCoverage): AuditFinding[] {
   return [
@@ -137,7 +139,10 @@ function checkLogCoverage(
   const last = calls.at(-1)?.at ?? from;
   const said: AuditFinding[] = [];
   if (begin > first + CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs begin at ${formatUtcTime(begin)}, but the ceremony began at ${formatUtcTime(from)}`]);
+    said.push([
+      'unchecked',
+      `the logs begin at ${formatUtcTime(begin)}, but the ceremony began at ${formatUtcTime(from)}`,
+    ]);
   }
   if (end < last - CLOCK_TOLERANCE_MS) {
     said.push(['unchecked', `the logs end at ${formatUtcTime(end)}, but the ceremony ended at ${formatUtcTime(to)}`]);

@@ -6,7 +6,7 @@ import type {
   ShareSubmissionResponse,
   QuorumOperationResult,
   QuorumOperation,
-} from '../../quorum/quorum-operation-types.ts';
+} from '../../quorum/share-submission-types.ts';
 import { ServerKeyOperation } from '../../quorum/key-operation-client.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';

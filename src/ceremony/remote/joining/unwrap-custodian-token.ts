@@ -16,7 +16,12 @@ import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../cust
 
 const MESSAGE_KIND = 'quorate-ticket';
 
-const wrappedTicketSchema = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapped: v.string(), path: v.string() });
+const wrappedTicketSchema = v.strictObject({
+  ceremony: v.string(),
+  holder: v.string(),
+  wrapped: v.string(),
+  path: v.string(),
+});
 const unwrappedTicketSchema = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
 
 /** Encodes a wrapped ticket as the single line of its file. */

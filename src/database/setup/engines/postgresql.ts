@@ -151,7 +151,10 @@ function accountSql({ connection, roles }: DatabaseSetup): string {
 }
 
 /** Returns the groups that own the objects created by migrations. */
-const listOwnerGroups = (roles: readonly DatabaseSetupRole[], connection: DatabaseSetupConnection): readonly string[] => [
+const listOwnerGroups = (
+  roles: readonly DatabaseSetupRole[],
+  connection: DatabaseSetupConnection,
+): readonly string[] => [
   ...new Set(roles.filter(({ template }) => template === 'migration').map((role) => getRoleGroup(role, connection))),
 ];
 
@@ -229,7 +232,8 @@ async function checkAccount(
     }
   }
   const warnings: string[] = [];
-  for (const owner of listOwnerGroups(roles, connection)) warnings.push(...(await checkTableOwnership(database, owner)));
+  for (const owner of listOwnerGroups(roles, connection))
+    warnings.push(...(await checkTableOwnership(database, owner)));
   return warnings;
 }
 

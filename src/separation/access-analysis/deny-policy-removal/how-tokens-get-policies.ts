@@ -113,9 +113,7 @@ function listMemberships(
     ...world
       .parentGroups(placed.group.id)
       .filter((parent) => parent !== placed && !below.includes(parent))
-      .flatMap((parent) =>
-        climb(parent, [buildLinkToParentGroup(placed, parent), ...links], [...below, placed]),
-      ),
+      .flatMap((parent) => climb(parent, [buildLinkToParentGroup(placed, parent), ...links], [...below, placed])),
   ];
   const direct = [
     ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
@@ -138,9 +136,7 @@ function listRoleChains(
       : [];
   return [
     ...chainsFrom(role, []),
-    ...listDirectoryGroups(world, role).flatMap((group) =>
-      chainsFrom(group, [buildLinkToDirectoryGroup(role, group)]),
-    ),
+    ...listDirectoryGroups(world, role).flatMap((group) => chainsFrom(group, [buildLinkToDirectoryGroup(role, group)])),
     ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
       ? [[buildLinkToDefaultPolicy(role)]]
       : []),

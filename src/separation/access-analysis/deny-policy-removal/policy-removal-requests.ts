@@ -68,7 +68,11 @@ function listIdentityEdits(
   };
 }
 
-function listAliasEdits(namespace: string, { id }: Alias, parameters: readonly string[]): readonly PolicyRemovalRequest[] {
+function listAliasEdits(
+  namespace: string,
+  { id }: Alias,
+  parameters: readonly string[],
+): readonly PolicyRemovalRequest[] {
   return ENTITY_ALIAS_PATHS.map((path) => `${namespace}identity/${path}`).flatMap((base) => [
     deleteRequest(`${base}/id/${id}`),
     writeRequest(`${base}/id/${id}`, ...parameters),
@@ -199,7 +203,9 @@ export function buildLinkToEntity(
     writeRequest(`${namespace}identity/entity/merge`, 'conflicting_alias_ids_to_keep'),
     ...entity.aliases
       .filter(({ mountAccessor }) => mountAccessor === role.accessor)
-      .flatMap((alias) => listAliasEdits(role.namespace, alias, ['name', 'mount_accessor', 'canonical_id', 'entity_id'])),
+      .flatMap((alias) =>
+        listAliasEdits(role.namespace, alias, ['name', 'mount_accessor', 'canonical_id', 'entity_id']),
+      ),
     ...(role.type === 'approle'
       ? [writeRequest(`${getRoleApiPath(role)}/role-id`), writeRequest(getRoleApiPath(role), 'role_id')]
       : []),
@@ -236,10 +242,7 @@ export function buildLinkToRolePolicies(role: NamespacedRole): RemovablePolicyAt
   return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
 }
 
-export function buildLinkToDirectoryGroup(
-  user: NamespacedRole,
-  group: NamespacedRole,
-): RemovablePolicyAttachment {
+export function buildLinkToDirectoryGroup(user: NamespacedRole, group: NamespacedRole): RemovablePolicyAttachment {
   return {
     id: `user-group ${getRoleApiPath(user)} ${group.name}`,
     effect: `removes ${user.name} from group ${group.name}`,

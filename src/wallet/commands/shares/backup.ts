@@ -4,7 +4,7 @@ import { defineCommand } from '../../../cli/command.ts';
 import { regionNameSchema } from '../../../config/wallet-backup.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatCount } from '../../../core/text-layout.ts';
-import { ensureBackupCopies } from '../../backup/copies.ts';
+import { ensureBackupCopies } from '../../backup/backup-copies.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 import {

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
 import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import {

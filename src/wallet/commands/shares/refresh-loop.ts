@@ -15,7 +15,7 @@ import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';
-import { listNodesKeepingPreviousShare } from '../../shares/refresh-confirmation-checks.ts';
+import { listNodesKeepingPreviousShare } from '../../shares/share-retirement-checks.ts';
 import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;

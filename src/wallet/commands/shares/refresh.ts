@@ -12,7 +12,7 @@ import {
   type Wallet,
 } from '../../shares/share-version-state.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
-import { syncSignedStatements } from '../../shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../shares/sync-signed-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
@@ -142,8 +142,7 @@ function verifyStagedEpochs(
     const { epochs, committed } = computeWalletState(wallet, statements);
     for (const one of epochs.values()) {
       const headers = [...one.staged.values()].map(({ header }) => header);
-      const isComplete =
-        one.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(one);
+      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(one);
       if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isVerifiableScheme(scheme))) continue;
       await verifyCommitmentWithExternalProgram(context, verifier.program, headers);
       passed.add(one.epoch);

@@ -9,7 +9,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/share-version-state.ts';
-import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { connectToNodeKvStores } from './operator-vault-sessions.ts';

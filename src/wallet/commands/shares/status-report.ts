@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { type CollectedSignedStatements, findKvStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
+import { type CollectedSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
 import { computeWalletStatus, type WalletStatus, treatRollbacksAsShareLoss } from '../../shares/status.ts';
 import {
   assessLossTolerance,
@@ -92,7 +92,7 @@ function stateLines({ output: { paint } }: CommandContext, status: WalletStatus)
       .filter(({ contradicted }) => contradicted.length > 0)
       .map(
         ({ node, contradicted }) =>
-          `${node} signed conflicting progress reports for key share epoch ${contradicted.join(' ')}: run quorate shares verify`,
+          `${node} signed conflicting statements for key share epoch ${contradicted.join(' ')}: run quorate shares verify`,
       ),
     ...status.advice.flatMap(({ severity, text }) =>
       wrapWithHangingIndent(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectSignedStatements } from '../../shares/copy-epoch-statements.ts';
+import { collectSignedStatements } from '../../shares/sync-signed-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';

@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected } from '../../../core/errors.ts';
-import { findBackups, isOnSeparateFileSystem } from '../../backup/copies.ts';
-import { listNodesWithoutBackup } from '../../shares/refresh-confirmation-checks.ts';
+import { findBackups, isOnSeparateFileSystem } from '../../backup/backup-copies.ts';
+import { listNodesWithoutBackup } from '../../shares/share-retirement-checks.ts';
 import type { ShareEpochState, Wallet } from '../../shares/share-version-state.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import { readVerifiedShareHeader } from '../../shares/stored-share.ts';

@@ -4,7 +4,7 @@ import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../co
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
-import type { MpcNodeKvStoreConnection } from '../../shares/copy-epoch-statements.ts';
+import type { MpcNodeKvStoreConnection } from '../../shares/sync-signed-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { temporaryFolder } from '../../../support/cluster.ts';
 import { errorCode, quorateHere } from '../../../support/quorate.ts';
 
 it.each([
@@ -7,7 +8,9 @@ it.each([
   ['boot', '--output shares -- true', 'requires --exec'],
   ['tls', '--root --check', '--root cannot be combined'],
 ])('node %s %s names the conflict between its options', async (command, options, problem) => {
-  const result = await quorateHere(['node', command, 'treasury', '--format', 'json', ...options.split(' ')]);
+  const result = await quorateHere(['node', command, 'treasury', '--format', 'json', ...options.split(' ')], {
+    cwd: await temporaryFolder(),
+  });
   expect(errorCode(result)).toBe('usage');
   expect(result.stdout + result.stderr).toContain(problem);
 });

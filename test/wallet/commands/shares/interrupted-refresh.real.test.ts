@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/share-version-state.ts';
 import { createKvShareStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
-import { syncSignedStatements } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
+import { syncSignedStatements } from '../../../../src/wallet/shares/sync-signed-statements.ts';
 import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/signed-node-statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/refresh-fault-injection.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';

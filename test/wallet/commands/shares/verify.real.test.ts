@@ -58,7 +58,9 @@ describe('with the logins and policies that setup makes', () => {
     }
     const verified = await verify();
     expect(verified.status).toBe(0);
-    expect(texts(verified.value)).toContainEqual('good south its encrypted share matches the share announced to the other nodes');
+    expect(texts(verified.value)).toContainEqual(
+      'good south its encrypted share matches the share announced to the other nodes',
+    );
     const path = 'mpc/data/treasury/envelopes';
     const kept = await shared().asRoot('south', 'GET', path);
     const put = (data: unknown, cas: number) =>

@@ -5,11 +5,7 @@ import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/f
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
 import { listCeremonyScriptCustodians } from '../../../engine/load-ceremony-script.ts';
-import {
-  type CeremonyInvitation,
-  deriveVerificationWords,
-  computeSessionDigest,
-} from '../../../remote/invitation.ts';
+import { type CeremonyInvitation, deriveVerificationWords, computeSessionDigest } from '../../../remote/invitation.ts';
 import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/consent-to-submit-share.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/shared-message-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';

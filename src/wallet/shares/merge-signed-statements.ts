@@ -40,7 +40,7 @@ export function addSignedStatements(
   if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
-      `${wallet.name}: refusing to store signed statements (progress reports) that were not signed by an MPC node of this wallet`,
+      `${wallet.name}: refusing to store signed statements that were not signed by an MPC node of this wallet`,
       {
         hint: "Check that quorate.yaml has this node's signing key.",
       },

@@ -5,9 +5,9 @@ import {
   mergeSignedStatements,
   countMissingSignedStatements,
   addSignedStatements,
-} from '../../../src/wallet/shares/merge-epoch-statements.ts';
+} from '../../../src/wallet/shares/merge-signed-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { collectSignedStatements } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { collectSignedStatements } from '../../../src/wallet/shares/sync-signed-statements.ts';
 import { makeWorld } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 

@@ -15,7 +15,7 @@ import {
 } from './identity-baseline.ts';
 import { SPIKE_THRESHOLD_BOUNDS, type RequestKind } from './request-kinds.ts';
 import { SeenSecretSet } from './seen-secrets.ts';
-import { UpperTailEstimator } from './upper-tail-estimator.ts';
+import { UpperTailEstimator } from './high-quantile-estimator.ts';
 import { WeeklyUsageProfile } from './weekly-profile.ts';
 import { HALF_SLIDING_WINDOW_MS, SlidingDistinctCounter } from './sliding-window.ts';
 
@@ -111,7 +111,10 @@ export class PopulationBaseline {
     if (this.#factor === undefined) return highest;
     const share = Math.min(1, days / MIN_BASELINE_DAYS);
     const level = share * own + (1 - share) * Math.max(own, this.#newcomer);
-    return Math.min(highest, Math.max(floor, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))));
+    return Math.min(
+      highest,
+      Math.max(floor, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))),
+    );
   }
 
   /**

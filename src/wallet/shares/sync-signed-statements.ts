@@ -4,7 +4,7 @@ import {
   computeWalletState,
   type Wallet,
 } from './share-version-state.ts';
-import { mergeSignedStatements, countMissingSignedStatements } from './merge-epoch-statements.ts';
+import { mergeSignedStatements, countMissingSignedStatements } from './merge-signed-statements.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
 
 /** An operator's connection to one node's KV store, or the error if connecting failed. */
