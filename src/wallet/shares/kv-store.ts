@@ -192,7 +192,7 @@ class StatementCache {
   }
 }
 
-/** One KV store holds up to a million characters. */
+/** Enough for 32 KV stores, each of which holds up to a million characters. */
 const MAX_CACHED_CHARACTERS = 1 << 25;
 const statementCaches = new WeakMap<Wallet, StatementCache>();
 
