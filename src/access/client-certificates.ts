@@ -39,8 +39,8 @@ interface CertificateRoleContext {
 }
 
 /**
- * Creates a client for a cert role's API keys. Returns undefined if the role does not exist or quorate does not issue
- * its certificates.
+ * Creates a client for a cert role's API keys. Returns undefined if the role does not exist, cannot be read, or does
+ * not use certificates that quorate issues.
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function createCertificateApiKeyClient(

@@ -23,7 +23,7 @@ const ADVICE: AlertRuleTemplate = {
 /**
  * Periodically sends each peer a request that must appear in an audit log, because a server does not report a lost
  * audit device. A peer whose requests have never appeared is assumed to log elsewhere, and is only passed to
- * `sayUnwatched`.
+ * `onUnwatched`.
  */
 export class AuditLogCanary implements WatchRule {
   readonly hearsCanaries = true;

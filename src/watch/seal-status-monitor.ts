@@ -73,7 +73,7 @@ export function createSealStatusMonitor(
     const tell = (advice: AlertRuleTemplate, subject: string, what: string, quiet?: number): void => {
       watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
     };
-    /** Reports a problem once it has lasted for `grace`, and resolves it when it ends. */
+    /** Reports a problem once it has lasted for the grace period, and resolves it when it ends. */
     const judge = (advice: AlertRuleTemplate, subject: string, what: string | undefined, grace: number): void => {
       const key = `${advice.rule} ${subject}`;
       if (what === undefined) {
@@ -103,8 +103,8 @@ export function createSealStatusMonitor(
       } else if (sealed.has(name)) {
         const nonce = sealed.get(name) ?? '';
         sealed.delete(name);
-        // A server with auto-unseal unseals itself.
-        // If all shares are submitted at once, the unseal finishes before a poll sees its nonce.
+        // If all shares are submitted at once, the unseal finishes before a poll sees its nonce, so it is matched to a
+        // ceremony by time. Only Shamir seals raise an alert: a server with auto-unseal unseals itself.
         const earliest = Math.max(
           unsealed.get(name) ?? 0,
           (open.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,

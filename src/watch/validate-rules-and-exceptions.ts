@@ -39,7 +39,10 @@ const findPathProblems = (paths: readonly string[] = [], operations?: readonly s
     return problem === undefined ? [] : [`can never match ${path}: ${problem}`];
   });
 
-/** Describes the paths in users' rules that no request can match. These are warnings, because such files were accepted. */
+/**
+ * Describes the paths in users' rules that no request can match. They do not invalidate the file, because earlier
+ * versions accepted them.
+ */
 export const findAlertRulesThatNeverMatch = (rules: readonly CustomAlertRule[]): string[] =>
   rules.flatMap(({ name, paths, operations }) =>
     findPathProblems(paths, operations).map((problem) => `the rule ${name} ${problem}`),

@@ -18,8 +18,8 @@ interface LoginTestResult {
 }
 
 /**
- * A login attempt. Returns `elsewhere` if this machine is outside the role's networks, and `unseen` if the client
- * certificate does not reach the server.
+ * A login attempt. Returns `elsewhere` if the server denies it as it would for a machine outside the role's networks,
+ * and `unseen` if the client certificate does not reach the server.
  */
 type LoginAttempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
 

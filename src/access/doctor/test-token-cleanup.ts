@@ -20,7 +20,10 @@ export class TestTokenRevoker {
     this.mark = mark;
   }
 
-  /** Options for a request that creates a token. Retries are safe: `end` finds tokens whose response was lost. */
+  /**
+   * Options for a request that creates a token. Retries are safe if the token has the marker, by which `end` finds a
+   * token whose response was lost.
+   */
   get options(): VaultRequestOptions {
     return {
       repeatable: true,

@@ -95,7 +95,7 @@ function describeLogin(entry: AuditEntry, type: string, appRoles: KnownAppRoles)
   return role === undefined ? [] : [role, `a valid secret ID of ${role} was used outside its networks`];
 }
 
-/** A device with `log_raw` writes credentials in plaintext, and these values are saved. */
+/** Hashes a value before it goes into the state file, because a device with `log_raw` logs credentials in plaintext. */
 const digest = (value: unknown): string =>
   typeof value === 'string' ? hash('sha256', value, 'base64').slice(0, 16) : '';
 

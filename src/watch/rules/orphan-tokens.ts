@@ -23,7 +23,8 @@ export class OrphanTokenDetector {
       this.#learnRole(role, entry);
       return undefined;
     }
-    // The servers' CLIs send "0s" for both if neither is given, and the two HMACs are then equal.
+    // If neither `period` nor `explicit_max_ttl` is given, the servers' CLIs send "0s" for both, so their HMACs are
+    // equal.
     const hasPeriod = isSet(data?.['period']) && data?.['period'] !== data?.['explicit_max_ttl'];
     const token = entry.response?.auth;
     const policies = token?.policies?.filter((policy) => policy !== 'default') ?? [];
