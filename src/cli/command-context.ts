@@ -36,7 +36,7 @@ interface LoginOptions extends Pick<LoginEnvironment, 'refusals'> {
   /** Saves a request by not looking up an existing token first (see `LoginEnvironment`). */
   readonly unchecked?: boolean;
   /**
-   * Keeps a token that quorate obtained when the command ends, because something that depends on it outlives the
+   * Does not revoke the login's token when the command ends, because something that depends on the token outlives the
    * command.
    */
   readonly lasting?: boolean;
@@ -119,7 +119,7 @@ export interface CommandContext {
   secretOutput(descriptor?: number, options?: { readonly terminal?: boolean }): Promise<SecretOutput>;
   /** Registers cleanup that runs when the command ends, whether or not it succeeded. */
   atEnd(work: () => void): void;
-  /** Revokes the tokens that `login` created, closes idle connections and runs the `seekToEnd` callbacks. */
+  /** Revokes the tokens that `login` created, closes idle connections and runs the `atEnd` callbacks. */
   close(): Promise<void>;
 }
 

@@ -28,8 +28,8 @@ const SAFE_NODE_OPTIONS =
 
 /**
  * Protects the process from other processes of the same user, as far as is possible from inside: no inspector on
- * SIGUSR1, no core dump of shared memory, no report files. The launcher clears unsafe variables; without the launcher
- * they are rejected here.
+ * SIGUSR1, and no memory in core dumps. The launcher clears unsafe variables; without the launcher they are rejected
+ * here.
  * @returns the signal that the first SIGINT, SIGTERM, SIGQUIT or SIGHUP aborts (a second one, except SIGHUP, exits
  * immediately), and the reason for refusing to run if Node's settings could expose secrets.
  */

@@ -26,7 +26,7 @@ export type ClassifiedLogLine =
 const ENTRY_TRACE = /hmac-sha256|<json:|\btype\W{1,16}(?:request|response)\b|client_token|mount_type/;
 /** Signs of content that cannot be inspected: JSON that does not parse, or binary data. */
 const OPAQUE = /\{\\*"|[\0-\x08\ufffd]/;
-/** An encoding such as base64. */
+/** A long run of encoded data, such as base64, which could hide an entry. */
 const BLOB = /(?<![\w+/=-])[\w+/=-]{200}/;
 /** Bounds the work for one line. A prefix has few objects, and a truncated entry in front is recognised by its start. */
 const MAX_PARSE_ATTEMPTS = 4;

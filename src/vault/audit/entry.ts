@@ -47,7 +47,9 @@ export interface AuditEntry {
     readonly auth?: AuditAuth | null;
   } | null;
   readonly error?: string;
-  /** Not from the server: added by `quorate watch` to a share in a Vault 2 log (`AuditedKeyOperationTracker`). */
+  /**
+   * Not from the server: `quorate watch` adds it to a share submission in a Vault 2 log (`AuditedKeyOperationTracker`).
+   */
   readonly operationStart?: readonly string[];
 }
 

@@ -27,7 +27,7 @@ export class CachedLogin {
   /**
    * Opens a session on `peer`, which the caller closes. Logs in again, now or during the session, if the server no
    * longer knows the token because it expired or a snapshot was restored.
-   * @throws as `make`, and as the token lookup does.
+   * @throws the errors of the login and of the token lookup.
    */
   async login(peer: Peer): Promise<LoginResult> {
     const login = await this.#open(peer);

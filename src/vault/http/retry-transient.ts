@@ -7,7 +7,7 @@ const GATEWAY_TIMEOUT_MS = 15_000;
 /** Short, because a mistyped address fails in the same way. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 
-/** Under a second on an idle machine. */
+/** How long a standby may take to load a new namespace's mounts. An idle machine needs under a second. */
 const NAMESPACE_LOAD_TIMEOUT_MS = 10_000;
 
 /** Whether a load balancer, proxy or agent answered in the server's place. The server may have handled the request. */

@@ -5,7 +5,7 @@ import { type Kubectl, KUBECTL_TIMEOUT_MS, type KubectlExit, type KubectlProcess
 
 /** The time that kubectl gets to exit and report why a connection broke. */
 const EXIT_TIMEOUT_MS = 1000;
-/** A timeout is not blamed on a newer forward: starting kubectl may have used up the request's time. */
+/** A forward younger than this is kept after a timeout: starting kubectl may have used up the request's time. */
 const MIN_FORWARD_AGE_MS = 10_000;
 const LOOPBACK = '127.0.0.1';
 

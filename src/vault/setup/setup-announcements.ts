@@ -32,7 +32,10 @@ const setupAnnouncementSchema = v.strictObject({
 });
 type SetupAnnouncement = v.InferOutput<typeof setupAnnouncementSchema>;
 
-/** The paths that a setup may write: roles, mounts and secrets engines, but no users, plugins or audit devices. */
+/**
+ * The paths that a setup may write: roles, mounts, secrets engines, and quorate's policies, quotas and audited header.
+ * Users, plugins and audit devices are excluded.
+ */
 const SETUP_WRITABLE_PATH =
   /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$)|(?!sys\/|auth\/|identity\/))/;
 

@@ -62,7 +62,7 @@ export function describeStaleRole({ path, settings }: AuthRole): StaleResource {
 }
 
 /**
- * Finds the roles that `isCreatedBySetup` attributes to a setup file and whose paths are not `wanted`.
+ * Finds the roles that `isOurs` attributes to a setup file and whose paths are not `wanted`.
  * @throws as `readAuthMounts`.
  */
 export async function findStaleAuthRoles(
