@@ -25,7 +25,8 @@ export function loadDefaultCaCertificates(): readonly string[] {
     ...getCACertificates('extra'),
     ...loadSystemCaCertificates(process.env),
   ];
-  // Most appear twice. Deduplicating them all by the end of their signatures is faster than parsing one.
+  // Most certificates appear twice. They are deduplicated by the end of their signature, which is much faster than
+  // parsing them.
   return [...new Map(all.map((one) => [one.trimEnd().slice(-120).replaceAll(/\s/g, ''), one])).values()];
 }
 
@@ -45,8 +46,8 @@ function loadSystemCaCertificates(env: Readonly<Record<string, string | undefine
 }
 
 /**
- * Returns the system's CA bundle files, most likely first, for programs that accept one file. Ignores certificate
- * folders.
+ * Returns the system's CA bundle file and then NODE_EXTRA_CA_CERTS, if any, for programs that accept one file. Ignores
+ * certificate folders.
  */
 export function findCaBundleFiles(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   const { SSL_CERT_FILE: file = '', NODE_EXTRA_CA_CERTS: extra = '' } = env;

@@ -14,8 +14,8 @@ export async function loadX509(): Promise<X509Library> {
 }
 
 /**
- * Builds the extension that restricts a CA to `names` and their subdomains. It also excludes all IP addresses, which
- * some clients connect to, and other mailboxes and URIs.
+ * Builds the extension that restricts a CA to `names` and their subdomains. It also excludes all IP addresses, and
+ * email addresses and URIs outside `names`.
  */
 export async function buildNameConstraints(
   { Extension }: X509Library,
@@ -49,7 +49,10 @@ export async function readPermittedDnsNames(
   return Array.from(permittedSubtrees, ({ base }) => base.dNSName).filter((name) => name !== undefined);
 }
 
-/** Generates a random 127-bit serial number, which is non-zero and positive as an ASN.1 integer. */
+/**
+ * Generates a 127-bit serial number with 126 random bits. It is positive as an ASN.1 integer, and has no leading zero
+ * byte.
+ */
 export function generateSerialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;

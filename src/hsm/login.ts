@@ -5,8 +5,8 @@ import type { OutOfProcessPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { Secret } from '../core/secret.ts';
 
 /**
- * Checks the HSM token's flags to decide whether a PIN may be tried. Call it before prompting for one. Ignores flags
- * that would only stop a correct PIN from being tried, and leaves that decision to the token.
+ * Checks the HSM token's lockout flags to decide whether a PIN may be tried. Call it before prompting for one. Other
+ * flags, such as "PIN must be changed", are left to the token to enforce.
  * @returns a warning for the user, if any.
  * @throws QuorateError `pin-locked`, `pin-last-try` unless `lastTry`, `hsm-token-uninitialised`.
  */

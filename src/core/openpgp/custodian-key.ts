@@ -26,7 +26,7 @@ const STRONGEST_S2K = { s2kType: enums.s2k.iterated, s2kIterationCountByte: 255,
 /** Keys created in the future are rejected, and the administrator's or the server's clock may be behind. */
 const BACKDATE_MS = 3_600_000;
 
-/** Replaces the library's binding: it generates subkeys only for signing or encryption. */
+/** Replaces the library's binding signature, because the library generates only signing and encryption subkeys. */
 const AUTHENTICATION_BINDING: Partial<SignaturePacket> = {
   signatureType: enums.signature.subkeyBinding,
   keyFlags: Uint8Array.of(enums.keyFlags.authentication),

@@ -15,9 +15,9 @@ const V4 = 4;
 const ENCRYPT_KEY_FLAGS = 0x0c;
 
 /**
- * The curves supported by all of the servers' library (go-crypto), GnuPG 2.2, smart cards and openpgp.js (which needs
- * an extra module for brainpool). Support for others varies, and a key that a server accepts but then cannot use leaves
- * a cluster that can no longer be initialised (OpenBao 2.7.2).
+ * The curves that work everywhere: in the servers' library (go-crypto), GnuPG 2.2, smart cards and openpgp.js (which
+ * needs an extra module for brainpool). Support for others varies, and a key that a server accepts but then cannot use
+ * leaves a cluster that can no longer be initialised (OpenBao 2.7.2).
  */
 const CURVES: Readonly<Record<string, string>> = {
   curve25519Legacy: 'cv25519',

@@ -36,7 +36,8 @@ export function runSystemTool(
   // Loaded lazily: every command loads this file, and on Linux none calls this function.
   const { spawnSync } = process.getBuiltinModule('node:child_process');
   const { status, stdout } = spawnSync(tool, args, {
-    // Dates are parsed, and in the C locale the tools would escape the non-ASCII characters of paths.
+    // UTC, because callers parse dates in the output. UTF-8, because in the C locale the tools escape non-ASCII
+    // characters in paths.
     env: { PATH: '/usr/bin:/bin:/usr/sbin:/sbin', TZ: 'UTC', LC_CTYPE: IS_MACOS ? 'UTF-8' : 'C.UTF-8' },
     stdio: [stdin, 'pipe', 'ignore'],
     encoding: 'utf8',

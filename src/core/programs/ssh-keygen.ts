@@ -49,8 +49,8 @@ export interface SshKeygen {
    */
   sign(request: SignRequest): Promise<Uint8Array>;
   /**
-   * Verifies that `identity` signed exactly these bytes. Throws as `SubprocessRunner`, and `file-missing` for
-   * `allowedSigners`.
+   * Verifies that `identity` signed exactly these bytes. A missing `allowedSigners` file fails the verification. Throws
+   * as `SubprocessRunner`.
    */
   verify(request: VerifyRequest): Promise<VerifyResult>;
   /**

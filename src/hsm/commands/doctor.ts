@@ -147,8 +147,8 @@ interface DoctorContext {
 }
 
 /**
- * Reads the seal-encrypted data from a local server's Raft storage. Returns undefined if there are several seals,
- * because it is then unknown which one encrypted the data.
+ * Reads the seal-encrypted data from a local server's Raft storage. Returns undefined for a built-in or disabled seal,
+ * and if there are several seals, because it is then unknown which one encrypted the data.
  * @param findings receives a warning if the storage cannot be read.
  */
 async function readStoredSealOrWarn(

@@ -117,11 +117,10 @@ const MECHANISM_NAMES: Readonly<Record<string, SealMechanism>> = {
 };
 
 /**
- * Parses a seal stanza.
- *
- * One HSM token uses the settings of OpenBao's PKCS#11 seal, which BAO_HSM_LIB, BAO_HSM_PIN and similar variables
- * override, as they do there. Several tokens use `threshold` and `token1_token_label`, `token1_pin_file`, `token2_...`,
- * numbered from 1 without gaps. The unnumbered settings in `COMMON` are defaults for every token.
+ * Parses a seal stanza. One HSM token uses the settings of OpenBao's PKCS#11 seal, which BAO_HSM_LIB, BAO_HSM_PIN and
+ * similar variables override, as they do there. Several tokens use `threshold` and `token1_token_label`,
+ * `token1_pin_file`, `token2_...`, numbered from 1 without gaps. The unnumbered settings in `SHARED_TOKEN_KEYS` are
+ * defaults for every token.
  * @throws QuorateError `document-invalid` with every error in the message, which names settings and never a PIN.
  */
 export function parseSealSettings(

@@ -19,10 +19,12 @@ import type { HsmWorkerScript } from './hsm-token-worker.ts';
 interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly log: PluginLogger;
-  /** Called whenever the set of missing HSM tokens of any seal changes. */
+  /** Called with the merged health of all seals whenever it changes. */
   readonly tell: (state: SealHealth) => void;
   readonly program: HsmWorkerScript;
-  /** Called with the PIN sources before any library is loaded, so that the PINs can be withheld from it. */
+  /**
+   * Called with the PIN sources before any library is loaded, so that library output containing a PIN is not logged.
+   */
   readonly keepBack: (pins: readonly PinSource[]) => void;
   /** Called when the server asks the process to exit. */
   readonly shutdown: () => void;

@@ -164,8 +164,8 @@ interface TokenHost {
 }
 
 /**
- * @param said called with each message.
- * @param ended called once when the host exits, for any reason.
+ * Starts a host. The first callback receives each message; the second is called once when the host exits, for any
+ * reason.
  */
 type TokenHostStarter = (
   code: string,

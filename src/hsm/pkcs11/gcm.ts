@@ -13,8 +13,8 @@ export interface GcmCiphertext {
 }
 
 /**
- * C_EncryptInit with C_Encrypt, and C_DecryptInit with C_Decrypt.
- * @param room the output buffer's size in bytes.
+ * C_EncryptInit with C_Encrypt, and C_DecryptInit with C_Decrypt. The last parameter is the output buffer's size in
+ * bytes.
  */
 interface CipherOperations {
   encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array;

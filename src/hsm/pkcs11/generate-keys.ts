@@ -26,7 +26,10 @@ const TEMPLATE_REFUSED = new Set(
   ].map((name) => `CKR_${name}`),
 );
 
-/** Generates a key with every unneeded usage disabled. If the HSM token rejects that template, retries without them. */
+/**
+ * Generates a key with every unneeded usage disabled. If the HSM token rejects that template, retries with those usages
+ * left at the token's defaults.
+ */
 function generateWithStrictTemplate<T>(
   call: string,
   module: PKCS11,

@@ -77,7 +77,7 @@ export class Pkcs11Library {
   }
 
   /**
-   * Returns the tokens of `slots`, but fails if any slot is unreadable.
+   * Returns the same tokens as `slots()`, but fails if any slot is unreadable.
    * @throws QuorateError as `toPkcs11Error`.
    */
   tokens(): readonly HsmToken[] {
