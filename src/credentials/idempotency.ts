@@ -75,7 +75,10 @@ export class IdempotencyKey {
     return claim;
   }
 
-  /** Destroys the stored copy of a credential that is no longer valid. A failure does no harm, and is ignored. */
+  /**
+   * Destroys the stored copy of a credential that is no longer needed. A failure is ignored, and leaves the copy in the
+   * store.
+   */
   async clear(): Promise<void> {
     await this.write('ended').catch(rethrowUnlessQuorateError);
   }

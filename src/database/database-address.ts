@@ -60,9 +60,9 @@ function unknownTargetError(message: string, hint = TARGET_HINT): QuorateError {
 }
 
 /**
- * Rejects a URL with several hosts, except for libpq, whose programs alone accept them all. The hosts may be in the
- * authority, in the query or in MySQL's brackets, or follow a JDBC failover keyword. Using only the first host would be
- * wrong after a failover.
+ * Rejects a URL with several hosts, unless it is a libpq URL: only libpq programs can be given them all. The hosts may
+ * be in the authority, in the query or in MySQL's brackets, or follow a JDBC failover keyword. Using only the first
+ * host would be wrong after a failover.
  * @throws QuorateError `database-target-unknown`.
  */
 function assertSingleHostUrl(text: string, whose: string): void {

@@ -86,7 +86,8 @@ export async function resolveDatabaseAddress(
   if (logsIn) requireSingleHost(target);
   const names = isData ? {} : (mapping ?? (await getDefaultEnvVariableMapping(target)));
   const isTold = Object.values(names).some((one) => !NON_TLS_FIELDS.includes(one));
-  // Redis clients have no common setting for a CA file, so only quorate itself can use one.
+  // Redis clients have no common setting for a CA file, so for Redis the CA is needed only if quorate logs in or can
+  // write it to a file.
   const isOfUse = logsIn || ((isWhole || isTold) && (target.engine !== 'redis' || adopt !== undefined));
   if (!isOfUse && given === undefined) return target;
   try {
@@ -108,8 +109,8 @@ interface ProgramDatabaseTarget {
 }
 
 /**
- * Starts resolving the address while the credential is being prepared. If the program could not verify its database, it
- * needs no credential.
+ * Starts resolving the address in the background. The provider waits for it before it requests a credential, so a
+ * failure here issues none.
  */
 export function resolveDatabaseAddressForExec(
   context: CommandContext,

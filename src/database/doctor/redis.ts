@@ -40,8 +40,8 @@ async function probeRedisPrivileges(session: DatabaseSession): Promise<RedisPriv
 }
 
 /**
- * Reports whether the user may run a command on any key. Key permissions are checked afterwards, with a different error
- * text (Redis 7.0, Valkey 9.1).
+ * Reports whether the user may run a command, whatever its key permissions. The database checks those afterwards, and
+ * reports them with a different error text (Redis 7.0, Valkey 9.1).
  */
 async function mayRun(session: DatabaseSession, command: string, values: readonly string[]): Promise<boolean> {
   try {

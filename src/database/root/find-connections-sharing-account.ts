@@ -19,7 +19,7 @@ export interface SameAccountConnection {
 
 interface ConnectionSearchResult {
   readonly found: readonly SameAccountConnection[];
-  /** Paths that the token may not read, so their connections are unknown. */
+  /** Paths that could not be read, and child namespaces, which are not searched. Their connections are unknown. */
   readonly unseen: readonly string[];
 }
 
