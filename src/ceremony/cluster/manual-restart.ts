@@ -60,7 +60,9 @@ async function waitForManualStep(
 /** Short enough to detect an outage of a few tenths of a second. */
 const RESTART_POLL_INTERVAL_MS = 100;
 const STATUS_TIMEOUT_MS = 2000;
-/** A service manager may be slow to restart the server, which is then down for at least a few tenths of a second. */
+/**
+ * Time to wait for the outage after an operator confirms a restart: a service manager may be slow to stop the server.
+ */
 const MANUAL_RESTART_TIMEOUT_MS = 8000;
 /** A command may return before the server stops, as when a pod has a preStop hook. */
 const COMMAND_RESTART_TIMEOUT_MS = 30_000;

@@ -43,8 +43,8 @@ export async function listRecordedCeremonies(records: string): Promise<readonly 
 }
 
 /**
- * Kinds that change which shares or seals are valid. Until such a ceremony finishes, only its record may show which
- * are.
+ * Kinds that change which shares or seals are valid. While such a ceremony is unfinished, its record may be the only
+ * source that shows the valid ones.
  */
 const KEY_CHANGING_KINDS = new Set([
   'init',

@@ -186,7 +186,7 @@ async function runPreflightAndSteps(
   const script = addRosterSshKeys(loaded.script, setting.roster);
   // Steps started in earlier sessions.
   const begun = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
-  // Once a step has started, key validity is evaluated as of the day the ceremony was opened.
+  // Once a step has started, the minimum remaining validity of keys counts from the day the ceremony was opened.
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
   const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);

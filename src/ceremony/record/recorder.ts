@@ -207,7 +207,7 @@ class FileRecorder implements CeremonyRecorder {
   }
 }
 
-/** Fields that only describe an event. No code reads them. */
+/** Fields that only describe an event for human readers. */
 const DESCRIPTION_FIELDS: ReadonlySet<string> = new Set(['text', 'finding', 'mend', 'happened']);
 
 /**

@@ -82,7 +82,7 @@ function fieldEntries(name: string, value: unknown): readonly (readonly [string,
   return [[formatFieldLabel(name), renderFieldValue(value)]];
 }
 
-/** Converts `requireClusterId` to `cluster id`. */
+/** Converts `clusterId` to `cluster id`. */
 function formatFieldLabel(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }

@@ -4,9 +4,9 @@ import { RECORD_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 
 /**
- * Refines the state of an unfinished unseal, which holds no lock and is continued as well by a new `quorate unseal`.
- * It is `superseded` once a later unseal of the same cluster has finished, and `partial` if it ended by itself with some
- * peers unsealed.
+ * Refines the state of an unfinished unseal. It holds no lock, so a new `quorate unseal` can replace a resume. It is
+ * `superseded` once a later unseal of the same cluster has finished, and `partial` if it stopped with a `sealed` error
+ * while some peers were unsealed.
  * @param later the ceremonies that were opened after it.
  */
 export async function classifyUnsealOutcome(

@@ -13,7 +13,8 @@ const LOST_RESPONSE_TIMEOUT_MS = 15_000;
 
 /**
  * The diagnosis for a joining peer that does not unseal. If resubmitted, the correct shares would be rejected as wrong
- * (OpenBao 2.7.2). After only a restart, the peer never responds to its last share (OpenBao 2.7.2, Vault 2.0.1).
+ * (OpenBao 2.7.2). If restarted with the same data folder, the peer never responds to its last share (OpenBao 2.7.2,
+ * Vault 2.0.1).
  */
 export const RAFT_JOIN_STALLED_MESSAGE = `received its shares but is still sealed after ${RAFT_JOIN_TIMEOUT_MS / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
 

@@ -174,7 +174,7 @@ export class PolicyEvaluator {
     return key;
   }
 
-  /** Like `parseIdempotencyKeyOptions`, but also distinguishes restricted credentials by origin, which decides how a deny can be removed. */
+  /** Like `keyOf`, but also distinguishes restricted credentials by origin, which decides how a deny can be removed. */
   searchKey(credential: SimulatedVaultToken): string {
     const key = this.keyOf(credential);
     if (!this.isRestricted(credential)) return key;
@@ -220,7 +220,7 @@ export class PolicyEvaluator {
     return keys.filter((key) => this.#speaking.has(key) || getPolicyName(key) === 'root');
   }
 
-  /** Lists the names for which the credential's rules treat a path pattern differently. */
+  /** Lists one name for each way in which the credential's rules can treat a path of this pattern. */
   names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
     return listResourceNamesMatchedByRules(this.rulesOf(credential).map(parseFullRulePath), kind);
   }

@@ -277,7 +277,7 @@ function authMethodTargets(
   const names = roles.map(({ name }) => name);
   const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
   const config = (): SensitiveEndpointEffect => ({ kind: 'mount', accessor });
-  /** Lists the endpoints that set a role's policies: the role itself, and its subpaths in `also`. */
+  /** Lists the endpoints that set a role's policies: the role itself, and the given subpaths. */
   const sets = (below: string, also: readonly string[] = []): readonly SensitiveEndpoint[] => [
     { path: at(below), bits: WRITE_OR_PATCH_BITS, parameters: ['token_policies', 'policies'], names, effect: policies },
     ...also.map((end): SensitiveEndpoint => ({

@@ -12,7 +12,7 @@ const MAX_CONCURRENT_REQUESTS = 16;
 /** Reads from a cluster, and tracks the paths that it could not read. */
 export class ClusterExportReader {
   readonly unread: UnreadablePath[] = [];
-  /** Paths under which `listCertificateKeys` could not read every listed item. */
+  /** Paths under which `readAll` could not read every listed item. */
   readonly incomplete = new Set<string>();
   readonly #session: PeerSession;
   readonly #sessions = new Map<string, PeerSession>();

@@ -105,8 +105,8 @@ function noteCustodianLogins(
 }
 
 /**
- * Reports a person who meets a quorum alone and can log in to read the other shares. Other checks report the unmixed
- * cases.
+ * Reports one person who can read enough shares, some as a custodian and some by logging in. Other checks report access
+ * that uses only custody or only logins.
  */
 function findLoneCustodian(
   { name: wallet, threshold }: WalletShareLayout,

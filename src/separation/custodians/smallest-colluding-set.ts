@@ -68,8 +68,8 @@ function* combine([first, ...rest]: readonly (readonly string[])[]): Generator<r
 }
 
 /**
- * Returns a function that meets the threshold with the shared people who are present, and then as few others as
- * possible.
+ * Returns a function that meets the threshold with the present people who serve several nodes, and then with as few
+ * others as possible.
  */
 function createChooser(
   access: ShareReaders,

@@ -84,7 +84,8 @@ function matchRequests(
       texts === undefined ||
       (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
     const certain = likely.find(isOwn);
-    // Applies even if the record has an HMAC: the log may come from a different audit device.
+    // An HMAC that the record lacks stays unknown even if a server supplied one later: the log may come from a
+    // different audit device.
     const unknown = (call: AuditedRequest): boolean =>
       call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
     const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
