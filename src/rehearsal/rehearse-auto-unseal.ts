@@ -42,7 +42,7 @@ export interface SoftHsmSeal {
 /**
  * Creates SoftHSM tokens in `folder`, each with an AES key and a file with a random PIN, and the configuration of a
  * seal that needs one token, or any two of three.
- * @throws QuorateError as `openPkcs11LibraryInChildProcess` and `SealParts.install` do.
+ * @throws QuorateError as `openPkcs11LibraryInChildProcess` and `SealDependencies.install` do.
  */
 export async function createSoftHsmSeal(
   kind: 'pkcs11' | '2-of-3',

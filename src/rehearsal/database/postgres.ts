@@ -27,8 +27,8 @@ const STOP_TIMEOUT_MS = 15_000;
 /** PostgreSQL's immediate shutdown. Unlike SIGKILL, it waits for the child processes and frees the shared memory. */
 const STOP_SIGNAL = 'SIGQUIT';
 /**
- * The folder as an inherited descriptor. PostgreSQL opens its files by absolute paths, and the account that it runs as
- * under root may not enter the private folders above its own.
+ * The path of the folder's inherited descriptor. PostgreSQL opens its files by absolute paths. If quorate runs as root,
+ * PostgreSQL runs as an unprivileged user, who cannot enter the private parent folders.
  */
 const INHERITED_FOLDER = getFolderDescriptorPath(3);
 
@@ -134,7 +134,7 @@ export class TemporaryPostgres {
     ]);
     await this.#waitUntil(async () => {
       if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');
-      // Unlike an open port, the log cannot belong to another server. readText would refuse a file that is growing.
+      // Unlike an open port, the log cannot belong to another server. `readTextFile` would reject a growing file.
       return (await readFile(join(folder, LOG_FILE), 'utf8')).includes('ready to accept connections');
     });
   }

@@ -57,7 +57,7 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
 }
 
 /**
- * Abandons an epoch, whose commit record can never be completed without this node's signature. The decision is saved
+ * Abandons an epoch: this node will never sign its commit record, so it can never be committed. The decision is saved
  * and published before the share is destroyed. If the process is killed in between, `discardFailedShareRefreshes`
  * finishes the work.
  * @throws QuorateError `epoch-conflict` if this node has signed the commit record, or that of another open epoch.

@@ -37,7 +37,8 @@ export interface MpcNodeLocalState {
   /** The last uncommitted epoch that this node signed, if an abandonment has since replaced it in `decided`. */
   readonly signed?: number;
   /**
-   * The unconfirmed epoch that a boot has passed to the program. Until then, test signatures come from older shares.
+   * The unconfirmed epoch whose share a boot has passed to the program. A test signature from before that boot can only
+   * come from older shares.
    */
   readonly booted?: number;
   /** The hashes of the test signatures that were submitted before that boot. */

@@ -139,7 +139,8 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
     ...(decided !== undefined && decided.epoch > epoch && { decided }),
     ...(signed > epoch && { signed }),
   };
-  // Keep a copy: the last node to sign has the record before any other store does, and never goes back from it.
+  // Keep a local copy of the commit record. At first, only the KV store of the last node to sign has it. If that store
+  // loses it, the node can republish the copy: it never returns to an earlier epoch.
   await node.state.writeRecord(current.record);
   await node.state.write({ committed: epoch, ...beyond });
 }

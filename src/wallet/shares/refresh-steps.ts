@@ -48,7 +48,8 @@ import { assertSameWalletKey } from './wallet-public-key-check.ts';
  *   - a commit record exists only when every node has signed the same text, after it stored its share and read it back;
  *   - a node's decision for an epoch is on its disk before it is published, and never changes;
  *   - a node hands over the previous epoch too, until every node has acknowledged the commit record;
- *   - a node that has signed a later epoch does not go to an earlier one whose last signature comes late (`follows`).
+ *   - a node that has signed a later epoch does not go to an earlier one whose last signature comes late
+ *     (`canSwitchToEpoch`).
  *
  * The last shares that can sign are never destroyed: see `retireEarlierEpochs`.
  */
@@ -113,7 +114,8 @@ async function switchToCommittedEpoch(
     await reportShareLostOrRestored(wallet, node, current, false);
     throw loss;
   }
-  // Also needed if the node's disk was lost or restored since it acknowledged, or it could join no later epoch.
+  // Save even if this node has already acknowledged: its disk may have been lost or restored since then, and with
+  // outdated local state it could not take part in a later epoch.
   await saveCommittedEpoch(wallet, node, current);
   if (await reportShareLostOrRestored(wallet, node, current, loss === undefined)) {
     return { did: loss === undefined ? 'found' : 'lost', epoch };

@@ -170,7 +170,7 @@ async function stageLocked(wallet: Wallet, node: MpcNode, given: NewKeyShare): P
   await leaveLostEpoch(wallet, node, before, view);
   if (given.epoch === undefined) assertNoOpenVote(wallet, node, before, view, epoch);
   await storeShare(wallet, node, view, header, given.share);
-  // In this order, a node that learns of the abandonment also sees the epoch to move its share to.
+  // Abandon only after storing, so that a node that sees the abandonment also sees the epoch to move its share to.
   if (given.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
   return { epoch, commitment };
 }

@@ -96,7 +96,8 @@ export async function verifyWallet(
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
-  // Unsigned statements, and the envelopes that could be read, have their own findings.
+  // Report a rollback only for stores whose envelopes could not be read: the others were checked directly above.
+  // Statements from unknown signers were also reported above.
   const rolledBack = findKvStoreAnomalies(wallet, { statements: all, lists }).rolledBack.filter((name) =>
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );

@@ -29,7 +29,8 @@ export async function assertSameWalletKey(wallet: Wallet, view: WalletState, nex
       `the public key of key share epoch ${next.epoch} does not match the one in quorate.yaml`,
     );
   }
-  // After an epoch with no known key, one with a wrong key can be committed. Reverting must remain possible.
+  // Do not compare a revert with the current epoch if it names no key, or matches the pinned key. The current epoch may
+  // have a wrong key, accepted because its predecessor named none, and reverting from it must remain possible.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
   if (next.previous === 0 || isWayBack) return;
   for (const header of previousHeaders(wallet, view, next)) {

@@ -127,9 +127,9 @@ async function copyStatements(
 }
 
 /**
- * Returns a check that runs the verifier on fully staged epochs. A verifier of public data may be installed only on the
- * operator's machine. While it rejects an epoch, the last staged statement is not copied, so the epoch cannot be
- * committed.
+ * Returns a check that runs the verifier on fully staged epochs. A verifier of public data might be installed on the
+ * operator's machine only. If it rejects an epoch, the check throws and no statements are copied, so the epoch cannot
+ * be committed.
  */
 function verifyStagedEpochs(
   context: CommandContext,

@@ -184,7 +184,8 @@ async function searchLeftovers(
 }
 
 /**
- * Compares a node's resources with the server. `check` accepts the legacy policy, so that upgrades fail no nightly job.
+ * Compares a node's resources with the server. With `check`, the legacy policy is accepted, so that upgrading quorate
+ * does not make a nightly check fail.
  */
 async function compareNode(
   context: CommandContext,
