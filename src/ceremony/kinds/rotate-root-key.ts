@@ -32,8 +32,8 @@ const rotateRootKeyScript = v.strictObject({
 type RotateRootKeyScript = v.InferOutput<typeof rotateRootKeyScript>;
 
 /**
- * Rotates the root key. With a Shamir seal, the custodians receive new shares, and either the old or the new shares
- * unseal the cluster at every point. With auto-unseal, no shares change.
+ * Rotates the root key. With a Shamir seal, the custodians receive new shares, and the old shares stay valid until the
+ * new ones are verified. With auto-unseal, no shares change.
  */
 export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   name: 'rotate-root-key',

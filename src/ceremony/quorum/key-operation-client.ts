@@ -21,7 +21,7 @@ interface Options {
   readonly nonce?: string;
   /** True for the verification of new shares. */
   readonly verifies?: boolean;
-  /** True if there is no verification, so that the operation takes effect with its last share. */
+  /** True if the server reports no operation once the last share is accepted. Default: the value of `verifies`. */
   readonly vanishes?: boolean;
   /** Checked before each status request: a different leader would report a different operation. */
   readonly leadership?: ActiveNodeSession;

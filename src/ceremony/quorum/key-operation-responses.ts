@@ -105,7 +105,8 @@ export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
 
 /**
  * Classifies the response to a submitted share.
- * @throws QuorateError `denied` if the share was not counted; `AutoUnsealError` if the operation had no effect.
+ * @throws QuorateError `denied` for a 403, in which case the share was not counted; `AutoUnsealError` if the seal
+ * failed, in which case the operation had no effect.
  */
 export function parseShareResponse(peer: string, reply: VaultResponse): ShareSubmissionResponse {
   const { status } = reply;

@@ -12,8 +12,8 @@ export const UNAUTHENTICATED_CHECK_CODE = 'without-login';
 const ENDPOINT = 'sys/generate-root';
 
 /**
- * Reports whether the latest preflight chose to run without a token. An authenticated preflight checks the lock
- * instead.
+ * Reports whether the latest preflight chose to run without a token. Only an authenticated preflight records a `lock`
+ * check, so a later `lock` check means that the ceremony has a token again.
  */
 export function isRunningWithoutToken({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const chosen = findRecordedChecks(events, UNAUTHENTICATED_CHECK_CODE).at(-1);

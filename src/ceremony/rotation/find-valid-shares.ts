@@ -9,20 +9,21 @@ import { apiCall } from '../../vault/api/commands.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 
 /*
- * Where the last call made the server write and it was stopped, what is on disk is one of six states: the writes have
- * an order (OpenBao 2.7.2, and HashiCorp Vault 1.14): the root key wrapped with the key of the new shares, the keyring,
- * the root key for standbys, the key of the shares (`core/shamir-kek`), the seal's n and threshold.
+ * The rotation's final request makes five storage writes, in this order (OpenBao 2.7.2, HashiCorp Vault 1.14):
+ * (1) the root key, wrapped with the new unseal key; (2) the keyring; (3) the root key for standbys; (4) the unseal key
+ * (`core/shamir-kek`); (5) the seal's share count and threshold. An interrupted request leaves one of six states:
  *
- *   written     what opens it cold                              what is done
- *   none        the old shares                                  nothing
- *   1           neither; as long as a peer serves from memory   the root key is rotated once more: the old shares
- *   1 to 2      the new shares, and the server stops at once    the snapshot
- *   1 to 3      the new shares, but a root key that is rotated  the root key is rotated once more: the old shares
- *               once more is again one of the old shares
- *   1 to 4      the new shares; n and threshold are the old     nothing where these stay the same; else the snapshot
- *   all         the new shares                                  nothing
+ *   written   shares that unseal a restarted peer          repair
+ *   none      old                                          none needed
+ *   1         neither                                      while a peer is still unsealed, rotate the root key
+ *                                                          again, which makes the old shares valid
+ *   1 to 2    new, but the server then exits               restore the snapshot
+ *   1 to 3    new, until the root key is rotated again     rotate the root key again: the old shares are valid
+ *   1 to 4    new, with the old count and threshold        none if these are unchanged; else restore the snapshot
+ *   all       new                                          none needed
  *
- * A crash can end one write further than the data that a peer is unsealed with: Raft replays its log after that.
+ * After a crash, storage can end up one write ahead of the data with which a peer was unsealed, because Raft replays
+ * its log after the unseal.
  */
 
 /** Runs `work` on the active node. */

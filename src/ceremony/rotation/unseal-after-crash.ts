@@ -13,9 +13,10 @@ const REOPENED_CHECK = 'reopened';
 type RequiredUnsealedPeers = 'one' | 'a majority';
 
 /**
- * Unseals the cluster after a crash that left too few peers unsealed. The in-memory state that both repairs need is
- * gone, so starting and unsealing peers can do no further harm. Has the operators start the stopped servers, then tries
- * each set on every sealed peer; a wrong set is rejected and changes nothing.
+ * Unseals the cluster after a crash that left too few peers unsealed. The keys and the pending verification in memory,
+ * which a repair would need, are already lost, so starting and unsealing peers can do no further harm. Has the
+ * operators start the stopped servers, then tries each set on every sealed peer; a wrong set is rejected and changes
+ * nothing.
  * @returns `opened` if shares unsealed a peer; `waiting` if enough peers are already unsealed, or `sets` is empty;
  * `refused` if no set unseals any peer.
  * @throws QuorateError `not-ready` if the servers are not started.

@@ -33,7 +33,7 @@ export interface SnapshotMetadata extends SnapshotArchiveMetadata {
    * The threshold and count of the unseal shares or, with auto-unseal, the recovery shares. Both are 0 if none exist.
    */
   readonly quorum: ThresholdAndShareCount;
-  /** Equal in two snapshots only if both have the same shares. A new root key also changes it. */
+  /** Equal in two snapshots only if both have the same shares. With a Shamir seal, a new root key also changes it. */
   readonly keyId: string;
   /** Fingerprints of write-once entries. Two snapshots that share one are from the same cluster. */
   readonly lineage: readonly string[];

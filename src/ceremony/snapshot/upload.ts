@@ -10,7 +10,8 @@ import { readFileChunks } from './inspect.ts';
 export const FORCE_RESTORE_API_PATH = endpointPath('forceRestoreSnapshot');
 
 /**
- * Just under the default `http_read_timeout` of 30 s (OpenBao and Vault). A disconnected client may not see the reason.
+ * Just under the default `http_read_timeout` of 30 s (OpenBao and Vault). The server may close the connection without
+ * an error text, so a disconnect after this long counts as that timeout.
  */
 const NEAR_READ_TIMEOUT_MS = 25_000;
 

@@ -9,7 +9,7 @@ import type { Roster } from '../../roster/schema.ts';
 import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/confirm-share-decryption.ts';
 import type { InitScript } from './script.ts';
 
-/** Builds the first roster generation from the custodians' proofs. `requireClusterId` is known once a peer is unsealed. */
+/** Builds the first roster generation from the custodians' proofs. `clusterId` is known once a peer is unsealed. */
 export function buildInitialRoster(
   script: InitScript,
   run: Pick<CeremonyContext, 'events' | 'cluster'>,

@@ -21,8 +21,8 @@ import { pollUntil } from '../../../core/retry.ts';
 type Phase = 'before' | 'after';
 
 /**
- * Each peer needs the shares right after its restart, several times an hour, and in a different request than a normal
- * unseal.
+ * A migration needs the shares right after each peer's restart, which is several times within an hour, and sends them
+ * in a different request than a normal unseal.
  */
 export const REMOTE_MIGRATION_UNSUPPORTED =
   'a seal cannot be migrated with remote custodians: each peer needs their shares right after its restart';

@@ -44,8 +44,8 @@ import type { RestoreSnapshotScript } from './script.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
 
 /*
- * A server answers a restore before it applies it, and never reports the result. The ceremony lock is the witness: it
- * was written after the snapshot, so the cluster holds the snapshot once the lock's entry has gone back in time.
+ * A server responds to a restore before it applies it, and never reports the result. The ceremony lock was written
+ * after the snapshot was taken, so the snapshot has been applied once the lock's entry is older or missing.
  */
 
 const CONFIRMED_CHECK = 'restore-confirmed';

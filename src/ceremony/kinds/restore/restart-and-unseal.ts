@@ -26,8 +26,8 @@ const MAX_PROMPTS = 5;
 
 /**
  * Restarts the peer, the only way to drop the temporary key from its memory (OpenBao 2.7.2 keeps its seal status until
- * then). Repeats the `bringBack` steps if the peer then still has the temporary data, which records of earlier versions
- * may not show.
+ * then). Repeats the `bringBack` steps if the peer comes back with the temporary data: a record from an earlier quorate
+ * version may show a restore that was never applied.
  */
 export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
   return {

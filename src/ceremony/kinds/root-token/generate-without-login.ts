@@ -35,8 +35,8 @@ import { openUnauthenticatedSession } from '../../root-generation/unauthenticate
 import { comparePlanWithServer, planMismatchError } from './compare-plan-with-server.ts';
 
 /*
- * A root-token ceremony without a login. Everything that needs a token is done with the root token, so a token that was
- * lost in a crash or with a reply is found and revoked with the next one.
+ * An unauthenticated root-token ceremony. Every request that needs a token uses the new root token, so a root token
+ * lost in a crash or a lost response is found and revoked with the next one.
  */
 
 const SERVER_TIME_CHECK = 'root-tokens-since';
