@@ -113,7 +113,7 @@ export function createTerminalParticipantPrompts(
     return chosen === OTHER_CUSTODIAN ? undefined : chosen;
   }
 
-  /** Decrypts a message with gpg. Plaintext, which a lab's init issues, is returned unchanged. */
+  /** Decrypts a message with the custodian key or gpg. Plaintext, which a lab's init issues, is returned unchanged. */
   async function open(message: Uint8Array, use: PassphrasePromptDetails, who?: string): Promise<Secret> {
     return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
   }

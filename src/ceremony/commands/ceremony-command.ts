@@ -8,7 +8,7 @@ import type { OptionValues } from '../../cli/command.ts';
 import { loadRosters, formatClusterOrNamespaceName } from './ceremony/resolve-cluster-or-namespace.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 
-/** Options of the shorthand commands that run a ceremony. The next set adds options for submitting shares. */
+/** Options of the shorthand commands that run a ceremony, without the options for submitting shares. */
 export const ceremonyOptions = {
   cluster: clusterOptions.cluster,
   address: clusterOptions.address,

@@ -16,7 +16,10 @@ import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 
-/** `quorate status`: shows the state of every peer and of the namespaces in quorate.yaml. Exits 3 if any is sealed. */
+/**
+ * `quorate status`: shows the state of every peer and of the namespaces in quorate.yaml. Exits 3 unless all are
+ * unsealed.
+ */
 export const command = defineCommand({
   options: { ...clusterOptions, ...namespaceOption },
   examples: [

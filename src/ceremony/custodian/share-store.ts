@@ -58,7 +58,8 @@ const lastRosterSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp(
 export type RosterFromLastJoinedCeremony = v.InferOutput<typeof lastRosterSchema>;
 
 /**
- * Stores an encrypted share, syncs it and reads it back. Saving it again changes nothing, and it never replaces another.
+ * Stores an encrypted share, syncs it and reads it back. Saving it again only adds its fingerprint, if that is new.
+ * Never replaces another share.
  * @throws QuorateError `file-invalid`.
  */
 export async function saveCustodianShare(

@@ -38,7 +38,7 @@ const invitation = v.strictObject({
   peers: v.array(
     v.strictObject({ name: text(200), certificate: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/))) }),
   ),
-  /** The requested shares as users see them named, such as `the old shares`. They are checked against `roster`. */
+  /** The display name of the requested shares, such as `the old shares`. The shares are checked against `roster`. */
   wanted: text(100),
   roster: v.optional(rosterSchema),
   rehearsal: v.boolean(),

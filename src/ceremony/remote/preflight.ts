@@ -91,7 +91,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
           ),
         ]
       : checkEnoughCustodiansHaveSshKeys(run);
-  // An invitation that no holder can answer fails with this code too.
+  // Use the error code `roster-invalid`, as the creation of an invitation does when no holder has an SSH key.
   const isOnlyCause =
     !findings.some(isErrorFinding) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
   return isOnlyCause ? found.map((one) => ({ ...one, error: 'roster-invalid' })) : found;

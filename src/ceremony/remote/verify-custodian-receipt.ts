@@ -99,7 +99,7 @@ function findFirstMismatch(
 ): string | undefined {
   if (body.ceremony !== invitation.ceremony) return 'ceremony';
   if (body.script !== hashCeremonyScriptInInvitation(invitation)) return 'script';
-  // A resumed ceremony may repeat a request in a later step, with the same nonce.
+  // Step IDs need not match: a resumed ceremony may repeat a request in a later step, with the same nonce.
   if (body.give !== task.give) return 'step';
   if (body.nonce !== task.nonce) return body.step === invitation.step.id ? 'nonce' : 'step';
   if (body.round !== round) return 'round of shares';

@@ -69,7 +69,7 @@ export async function readKubernetesOptions(
 }
 
 /**
- * Checks that the pods are the whole cluster, and warns about each pod that is currently unusable.
+ * Checks that the cluster has no more members than there are pods, and warns about each pod that is currently unusable.
  * @throws QuorateError `cluster-mismatch`.
  */
 export async function checkPodsIncludeAllClusterMembers(

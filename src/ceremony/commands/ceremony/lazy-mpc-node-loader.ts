@@ -14,7 +14,7 @@ export function createLazyMpcNodeLoader(
       import('../../../wallet/cli/load-wallet.ts'),
       import('../../../wallet/cli/load-mpc-node-config-and-keys.ts'),
     ]);
-    // A shared root is reported, but does not prevent a restore.
+    // Nodes that share a cluster, where one root token can read all their stores, do not prevent a restore.
     const known = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });
     const { cluster } = getShareLocation(known, node).choice;
     return {

@@ -87,7 +87,7 @@ export async function assertNamespaceSealStatusReadable(
   if (hopeless !== undefined) throw hopeless;
 }
 
-/** Returns the name in quorate.yaml of a cluster selected by address, if an entry there has the same addresses. */
+/** Returns the name in quorate.yaml of a cluster selected by address, if an entry there lists all of its addresses. */
 export async function findConfiguredClusterNameByAddress(
   context: CommandContext,
   { config, peers }: ConnectedCluster,

@@ -16,7 +16,10 @@ export type ShareDecryptionKey =
       readonly passphrase: () => Promise<Secret>;
     };
 
-/** Decrypts a message. The caller wipes the result. @throws QuorateError as `Gpg.decrypt`, `OpenPgp.decryptWithKeyFile`. */
+/**
+ * Decrypts a message. The caller wipes the result.
+ * @throws QuorateError as `GpgCli.decrypt`, `OpenPgp.decryptWithKeyFile`.
+ */
 async function decryptWithChosenKey(message: Uint8Array, opener: ShareDecryptionKey): Promise<Secret> {
   if (opener.kind === 'keys') return await opener.keys.decrypt(message);
   const { openpgp, passphrase: ask } = opener;

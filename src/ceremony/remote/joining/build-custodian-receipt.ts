@@ -26,8 +26,8 @@ export function findOwnEncryptedShare(
 }
 
 /**
- * Returns the invitation's roster, which must match the custodian's own if both are of the same generation. Without the
- * custodian's own roster, the invitation's only catches mistakes; it grants no access.
+ * Returns the invitation's roster, which must match the custodian's own if both are of the same generation. The
+ * invitation's roster is untrusted: it only catches mistakes, and grants no access.
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
 export function validateInvitationRoster(

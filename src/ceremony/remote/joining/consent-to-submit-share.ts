@@ -4,7 +4,8 @@ import type { CeremonyInvitation } from '../invitation.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../custodian-receipt.ts';
 
 /**
- * The texts of a custodian's consent. They derive from the task, which determines where the share goes, not the title.
+ * Texts for a custodian's consent prompt. They are based on the task, which determines where the share goes, and never
+ * on the step's title.
  */
 
 /** The steps that test the new shares right before `RETIRE_OLD_SHARES_STEP`. */

@@ -21,9 +21,7 @@ export class CustodianMessageChannels {
     this.#folder = folder;
   }
 
-  /**
-   * Reports whether the administrator writes to this folder, rather than an invitation having just been saved there.
-   */
+  /** Reports whether the administrator writes to this folder. False if the custodian only saved an invitation there. */
   sharesFolder({ session }: SignedCeremonyInvitation): boolean {
     return this.#folderSessions.has(session.key);
   }

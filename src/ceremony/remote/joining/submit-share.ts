@@ -79,7 +79,7 @@ function toReceiptResponse(
       return createUnclearResponse(peer, request, answer.why);
     case 'ended':
     case 'gone':
-      // This share or another may have reached the threshold. Only the custodian who submitted it can tell.
+      // Either this share or another reached the threshold, and the response does not show which.
       return createUnclearResponse(peer, request, 'the threshold had already been reached');
   }
 }

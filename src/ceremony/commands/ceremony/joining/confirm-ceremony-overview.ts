@@ -99,7 +99,10 @@ function showWords(output: CommandContext['output'], invitation: CeremonyInvitat
   output.say();
 }
 
-/** Lists how the new shares differ from the custodian's own roster. A swapped key would hand a share to an attacker. */
+/**
+ * Lists how the script's custodians, OpenPGP keys and threshold differ from the custodian's own roster. A swapped key
+ * would hand a share to an attacker.
+ */
 export function describeRosterChanges(script: object, roster: Roster | undefined): readonly string[] {
   if (roster === undefined) return [];
   const custodians = listCeremonyScriptCustodians(script);
